@@ -12,6 +12,9 @@
 #define CC_STATE_LOSS_BYTES_MAX 4096
 #define CC_STATE_LOSS_MESSAGE_BYTES 512
 
+/* Of a CocoonSet, set to "true" by its user: CC_LOSS_VM_STOPPED is intended, and is only recorded in the status. */
+#define CC_KEY_REBOOTS_ITSELF "client.cocoonstack.io/reboots-itself"
+
 #define CC_LOSS_VM_STOPPED "VMStopped"         /* the VM stopped unsaved, with its host or alone, and was cold-booted */
 #define CC_LOSS_VM_GONE "VMGone"               /* the VM vanished unsaved */
 #define CC_LOSS_OLDER_SNAPSHOT "OlderSnapshot" /* the VM went down unsaved; an earlier snapshot stands in for it */

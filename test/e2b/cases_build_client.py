@@ -398,6 +398,7 @@ CMD ["httpd", "-f", "-p", "8000"]
         expect("the export's settings", {name: config.get(name) for name in settings}, settings)
     snapshot = build()
     with cocoon_sandbox.create(snapshot=snapshot, env={"WHO": "first"}, **access) as box:
+        expect("losses that the operator has announced", case.warnings("GuestStateLost"), [])
         expect("it has started once, with the sandbox's variables", page(box), "started as first\n")
         expect("its log", case.kubectl("logs", box.pod_name), "started as first\n")
         expect_export(box)

@@ -82,6 +82,9 @@ static struct cc_loss_status *merge_losses(struct op_pass *pass, size_t *ret_cou
 }
 
 static void announce(struct op_pass *pass, const struct cc_loss_status *loss) {
+    if (cc_text_equal(loss->cause, CC_LOSS_VM_STOPPED) &&
+        cc_text_equal(op_pass_set_annotation(pass, CC_KEY_REBOOTS_ITSELF), "true"))
+        return;
     cc_log_warn("guest state lost", CC_KV("pod", loss->pod_name), CC_KV("vm", loss->vm_name),
                 CC_KV("cause", loss->cause));
     op_count_loss(&pass->controller->metrics, loss->cause);

@@ -16,6 +16,7 @@ OWN_KERNEL = ("an image with its own kernel is not rebooted after the steps, so 
               "arguments, output and deleted files; build from a plain image to prevent that")
 OLD_GUEST = ("the guest cannot erase what the steps have left in its memory and free blocks, because it comes from a node "
              "of 0.8.0 or earlier; upgrade the nodes, and build again")
+_REBOOTS_ITSELF = "client.cocoonstack.io/reboots-itself"  # CC_KEY_REBOOTS_ITSELF; or each build would fire an alert
 _PROGRAM = "/.cocoon/cocoon-guest"
 _UNKNOWN_VERB, _NOT_ERASED = 2, 81  # CG_EXIT_USAGE and CG_EXIT_NOT_ERASED
 _POLL_SECONDS, _CALL_SECONDS = 0.3, 30
@@ -41,6 +42,7 @@ def _call(objects: Objects, words: list[str], deadline: Deadline) -> tuple[int, 
 
 
 def _await_boot(objects: Objects, is_idle: bool, deadline: Deadline) -> bool:
+    objects.patch({"metadata": {"annotations": {_REBOOTS_ITSELF: "true"}}}, deadline)
     with deadline.waiting(Wait("Rebooting", "the guest reboots after the last step", ORDINARY)):
         while True:
             attempt = Deadline(deadline.what, min(deadline.step(), _CALL_SECONDS), is_announced=False)

@@ -3,6 +3,7 @@
 
 #include "cocoonset/conclude.h"
 #include "cocoonset/memory/losses.h"
+#include "meta/state_loss.h"
 
 #define AGENT "'agent':{'image':'" IMG "'}"
 #define SPEC "{" AGENT "}"
@@ -345,6 +346,23 @@ static void the_node_reports_a_loss(void *arg) {
     op_test_end(&t);
 }
 
+static void an_intended_stop_is_only_recorded(void *arg) {
+    struct op_test t;
+
+    (void)arg;
+    begin_running(&t, true);
+    op_annotate_set(&t, CC_KEY_REBOOTS_ITSELF, "true");
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMStopped", T1));
+    reconcile(&t, 2);
+    ck_assert_uint_eq(stored(&t), 1);
+    ck_assert_double_eq(counted(&t, "VMStopped"), 0);
+    ck_assert_int_eq(op_count_events(&t, LOST), 0);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_STATE_LOSS, REPORT("VMGone", T2));
+    reconcile(&t, 2);
+    expect_one_loss(&t, "VMGone");
+    op_test_end(&t);
+}
+
 static void a_late_report_does_not_cover_the_next_vm(void *arg) {
     struct op_test t;
 
@@ -596,6 +614,7 @@ static void (*const cases[])(void *) = {
     slots_without_a_guest_lose_nothing,
     without_a_registry,
     the_node_reports_a_loss,
+    an_intended_stop_is_only_recorded,
     the_node_reports_and_deletes_the_pod,
     a_late_report_does_not_cover_the_next_vm,
     a_step_names_the_cause,

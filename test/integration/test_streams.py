@@ -244,11 +244,14 @@ def on_a_released_node(case):
 def restart_api_server(cluster):
     pid_file = cluster.dir / "kube/kube-apiserver.pid"
     pid = int(pid_file.read_text())
-    command, process = pathlib.Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1], os.pidfd_open(pid)
+    command = pathlib.Path(f"/proc/{pid}/cmdline").read_text().split("\0")[:-1]
     expect("refused requests", cluster.unexpected_refusals(), [])
-    signal.pidfd_send_signal(process, signal.SIGKILL)
-    select.select([process], [], [])
-    os.close(process)
+    os.kill(pid, signal.SIGKILL)
+
+    def is_closed():
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", cluster.api.port)) != 0
+    wait("the API server has ended", PATIENCE, is_closed)
     with open(cluster.dir / "kube/kube-apiserver.log", "ab") as log:
         pid_file.write_text(f"{subprocess.Popen(command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, start_new_session=True).pid}\n")
     wait("the API server", 5 * PATIENCE, lambda: cluster.api.call("GET", "/readyz")[0] == 200)

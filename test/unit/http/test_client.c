@@ -9,6 +9,7 @@
 #include "aio/fiber.h"
 #include "base/alloc.h"
 #include "base/codec.h"
+#include "http/websocket.h"
 #include "support/fake_http.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
@@ -705,6 +706,57 @@ START_TEST(client__connects_to_a_unix_socket) {
 }
 END_TEST
 
+static const struct {
+    const char *response, *body; /* %s is the right Sec-WebSocket-Accept */
+    int result;                  /* a status, or an error */
+} UPGRADES[] = {
+    {"HTTP/1.1 101 OK\r\nSec-WebSocket-Accept: %s\r\n\r\nframes", "frames", 101},
+    {"HTTP/1.1 100 Continue\r\n\r\nHTTP/1.1 101 OK\r\nsec-websocket-accept: %s\r\n\r\n", "", 101},
+    {"HTTP/1.1 403 No\r\nContent-Length: 2\r\n\r\nnomore", "no", 403},
+    {"HTTP/1.1 502 No\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nn\r\n1\r\no\r\n0\r\n\r\n", "no", 502},
+    {"HTTP/1.1 500 No\r\nContent-Length: 9\r\n\r\ncut", "cut", 500},
+    {"HTTP/1.1 101 OK\r\nSec-WebSocket-Accept: other\r\n\r\n", nullptr, CC_PROTOCOL},
+    {"SSH-2.0\r\n", nullptr, CC_PROTOCOL},
+    {"HTTP/1.1 101 OK\r\nSec-", nullptr, CC_OUTCOME_UNKNOWN},
+};
+
+/* The query begins with the row's number. */
+static void respond_to_upgrade(void *ctx CC_UNUSED, const struct fake_http_request *request,
+                               struct fake_http_reply *reply) {
+    static char raw[256];
+    char *key cc_cleanup(cc_free_p) = fake_http_request_header(request, "Sec-WebSocket-Key");
+    char *accept cc_cleanup(cc_free_p) = cc_websocket_accept(key);
+    const char *response = UPGRADES[strchr(request->target, '?')[1] - '0'].response, *place = strstr(response, "%s");
+
+    if (place)
+        snprintf(raw, sizeof raw, "%.*s%s%s", (int)(place - response), response, accept, place + 2);
+    reply->raw = place ? raw : response;
+}
+
+static void upgrades(void *arg CC_UNUSED) {
+    struct scene scene = {0};
+
+    scene_open(&scene, respond_to_upgrade);
+    for (int i = 0; i < (int)CC_ARRAY_LENGTH(UPGRADES); i++) {
+        char *url cc_cleanup(cc_free_p) = cc_xasprintf("http://127.0.0.1:%d/x?%d", fake_http_port(scene.server), i);
+        const struct cc_http_request request = {.method = "GET", .url = url, .websocket_protocols = "a, b"};
+        struct cc_http_response *response cc_cleanup(cc_http_response_close_p) = nullptr;
+        int rc = cc_http_open(scene.client, &request, &response, nullptr);
+        char *body cc_cleanup(cc_free_p) = rc == 0 ? read_text(response) : nullptr;
+
+        ck_assert_int_eq(rc == 0 ? cc_http_status(response) : rc, UPGRADES[i].result);
+        ck_assert_pstr_eq(body, UPGRADES[i].body);
+        ck_assert_int_eq(fake_http_request_count(scene.server), i + 1);
+        CHECK_HEADER(fake_http_request_at(scene.server, i), "Sec-WebSocket-Protocol", "a, b");
+    }
+    scene_close(&scene);
+}
+
+START_TEST(client__opens_a_websocket_or_reports_the_refusal) {
+    cc_test_run(upgrades, nullptr);
+}
+END_TEST
+
 int main(void) {
     signal(SIGPIPE, SIG_IGN);
     TCase *tests = tcase_create("all");
@@ -726,5 +778,6 @@ int main(void) {
     tcase_add_test(tests, client__connections_per_host_are_bounded);
     tcase_add_test(tests, client__takes_the_proxy_of_the_environment);
     tcase_add_test(tests, client__connects_to_a_unix_socket);
+    tcase_add_test(tests, client__opens_a_websocket_or_reports_the_refusal);
     return cc_test_main("client", tests);
 }

@@ -123,28 +123,6 @@ int kc_main_pod_check_awake(struct kc_app *app, const char *set_name, struct cc_
     return rc;
 }
 
-int kc_main_pod_check_exec(struct kc_app *app, const char *pod, struct cc_err *err) {
-    static const struct cc_kube_resource reviews = {.api_version = "authorization.k8s.io/v1",
-                                                    .kind = "SelfSubjectAccessReview",
-                                                    .plural = "selfsubjectaccessreviews"};
-    json_t *review cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s, s:s, s:{s:{s:s, s:s, s:s, s:s, s:s}}}", "apiVersion", reviews.api_version, "kind",
-                  reviews.kind, "spec", "resourceAttributes", "verb", "create", "resource", "pods", "subresource",
-                  "exec", "namespace", app->namespace, "name", pod);
-    json_t *response cc_cleanup(cc_json_decref_p) = NULL;
-    bool runs = false;
-    int rc = guest_runs(app, pod, &runs, err);
-
-    if (rc == 0 && !runs)
-        return cc_err_set(err, CC_UNAVAILABLE, "the guest of pod %s has stopped, so the command's exit code is unknown",
-                          pod);
-    if (rc == 0)
-        rc = cc_kube_create(&app->kube, &(struct cc_kube_ref){.resource = &reviews}, review, &response, err);
-    if (rc == 0 && !cc_json_bool(cc_json_member(response, "status"), "allowed"))
-        return cc_err_set(err, CC_DENIED, "you may not run commands in pod %s; that needs the role `edit`", pod);
-    return rc;
-}
-
 int kc_main_pod_check_forward(struct kc_app *app, const char *pod, struct cc_err *err) {
     static const struct cc_kube_resource reviews = {.api_version = "authorization.k8s.io/v1",
                                                     .kind = "SelfSubjectAccessReview",

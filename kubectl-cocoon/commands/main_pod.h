@@ -11,9 +11,6 @@
 CC_YIELDS CC_MUST_USE int kc_main_pod_await(struct kc_app *app, const char *set_name, struct cc_err *err);
 /* Only reads. NOT_FOUND; INVALID, with the remedy, if the set is suspended. */
 CC_YIELDS CC_MUST_USE int kc_main_pod_check_awake(struct kc_app *app, const char *set_name, struct cc_err *err);
-/* After kubectl has exited with 1, which may or may not be the command's code. DENIED if the user may not exec in
- * the pod, and UNAVAILABLE if its guest has stopped; else 0 or the error of a read. */
-CC_YIELDS CC_MUST_USE int kc_main_pod_check_exec(struct kc_app *app, const char *pod, struct cc_err *err);
 /* DENIED if the user may not forward ports of the pod. */
 CC_YIELDS CC_MUST_USE int kc_main_pod_check_forward(struct kc_app *app, const char *pod, struct cc_err *err);
 

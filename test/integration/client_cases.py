@@ -333,7 +333,7 @@ def plugin(case):
     expect("a command", user.run(*words, "pool", "-i", "--env", f"A=={ODD}", "--secret=keys", "--configmap=map", "--",
                                  *sh('cat; printenv A B C; printf %s "$0" "$1"; exit 7'), ODD, "--help", stdin="input\n")[:2],
            (7, f"input\n={ODD}\nsecret\nmap\n{ODD}--help"))
-    # Only the flags name this user and namespace, so kubectl exec must get them.
+    # Only the flags name this user and namespace, so the stream must use them too.
     expect("with another kubeconfig", Tenant(case, "view").run(*words, f"--kubeconfig={user.kubeconfig}", "pool", "--", "echo", "x")[:2],
            (0, "x\n"))
     for arguments, code, text in ((["none"], 1, "PoolNotFound"), (["pool", "--secret=absent", "--", "true"], 1, "SourceNotFound"),

@@ -319,6 +319,7 @@ def cuts_give_no_false_success(case):
     """Each round runs all calls, staggered at random, and cuts at a random moment of the time that they take."""
     user, dice, counts = start(case), random.Random(SEED), collections.Counter()
     proxy, agent = Proxy(user), case.nodes[0].vk
+    proxy.handle_error = lambda *_: None  # it is refused while the API server is down
 
     def cut_agent():
         agent.kill()

@@ -249,6 +249,16 @@ static int open_in_place(const struct kc_local_tree *tree) {
     return -1;
 }
 
+/* The space is reserved first, so that a full disk leaves the old content. */
+static bool overwrite(int draft, int fd) {
+    struct stat status;
+
+    if (fstat(draft, &status) != 0 ||
+        (fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, status.st_size) != 0 && (errno == ENOSPC || errno == EDQUOT)))
+        return false;
+    return copy_content(draft, fd) && ftruncate(fd, status.st_size) == 0 && flush(fd);
+}
+
 static bool take_owner(int draft, const struct stat *old) {
     struct stat status;
 
@@ -273,7 +283,7 @@ static bool replace_file(struct kc_local_tree *tree, const struct stat *old) {
         if ((in_place = open_in_place(tree)) < 0)
             return fail(EBUSY);
     }
-    if (ftruncate(in_place, 0) != 0 || !copy_content(tree->draft, in_place) || !flush(in_place))
+    if (!overwrite(tree->draft, in_place))
         return false;
     outdate_bytecode(tree, in_place, old);
     return true;

@@ -82,6 +82,24 @@ def _create_private(path: pathlib.Path) -> BinaryIO:
     return open(path, "xb", opener=lambda name, flags: os.open(name, flags, 0o600))
 
 
+def _overwrite(draft: pathlib.Path, path: pathlib.Path, old_size: int) -> None:
+    """What is beyond the old end is written first, so that a full disk leaves the old content."""
+    with draft.open("rb") as source:
+        size = os.fstat(source.fileno()).st_size
+        source.seek(old_size)
+        try:
+            with path.open("ab") as file:
+                shutil.copyfileobj(source, file)
+        except BaseException:
+            os.truncate(path, old_size)
+            raise
+        source.seek(0)
+        with open(os.open(path, os.O_WRONLY | getattr(os, "O_BINARY", 0)), "wb") as file:
+            while file.tell() < old_size and (data := source.read(CHUNK_BYTES)):
+                file.write(data)
+            file.truncate(size)
+
+
 def _install(draft: pathlib.Path, path: pathlib.Path, new_mode: int) -> None:
     """As `cp -f`: an existing file keeps its owner and mode, though without set-id bits, and becomes executable if the
     new one is. A link is replaced, and a file with other names is never written in place, since they may lie outside."""
@@ -104,7 +122,7 @@ def _install(draft: pathlib.Path, path: pathlib.Path, new_mode: int) -> None:
             raise
     if overwrites:
         _set_mode(draft, 0o600)
-        shutil.copyfile(draft, path)
+        _overwrite(draft, path, old.st_size)
         draft.unlink()
     _outdate_bytecode(path, old)
 
@@ -132,9 +150,9 @@ class _Links:
 
     def _destination(self, link: pathlib.Path, target: str) -> pathlib.Path | None:
         """The target, or the first link on the way. None unless all ".." come first and stay inside the top."""
-        parts = [part for part in target.rstrip("/").split("/") if part != "."]
+        parts = [part for part in target.rstrip("/").split("/") if part not in ("", ".")]
         ups = parts.count("..")
-        if ups >= len(link.relative_to(self._top).parts) or not all(map(_is_local_name, parts[ups:])):
+        if target.startswith("/") or ups >= len(link.relative_to(self._top).parts) or not all(map(_is_local_name, parts[ups:])):
             return None
         path = link.parents[ups]
         for part in parts[ups:]:
@@ -189,7 +207,7 @@ class Extractor:
     def restart(self) -> Sink:
         """Returns the sink for a new archive. What earlier ones have left on the disk still counts towards the limit."""
         self._stop()
-        self._received, self._is_complete = bytearray(), False
+        self._received, self._is_complete, self._is_file = bytearray(), False, False
         self._blocked, self.omissions = (), Omissions(self._what)
         self._parser = self._parse()
         self._wanted = next(self._parser)
@@ -264,6 +282,8 @@ class Extractor:
                     self._discard_last_file()
                     continue
                 self.keep_last_file()
+                if self._is_file:
+                    raise self._malformed("an entry follows its only file")
             self._count(abs(info.size) + (0 if info.name == "." and not is_extension else ENTRY_BYTES))
             if is_extension and 0 < info.size <= NAME_BYTES_MAX:
                 long[info.type] = (yield info.size + -info.size % BLOCK).partition(b"\0")[0].decode(errors="surrogateescape")
@@ -343,11 +363,14 @@ class Extractor:
     def _make_symlink(self, path: pathlib.Path, target: str) -> None:
         if path.is_symlink() and os.readlink(path) == target:
             return
-        if self._links.admits(path, target):
-            path.unlink(missing_ok=True)
-            path.symlink_to(target)
-        else:
+        if not self._links.admits(path, target):
             self.omissions.skip(path, "it is a symbolic link that could lead outside the target")
+        elif draft := self._draft_for(path):
+            try:
+                draft.symlink_to(target)
+                draft.replace(path)
+            finally:
+                draft.unlink(missing_ok=True)
 
     def _draft_for(self, path: pathlib.Path) -> pathlib.Path | None:
         if (old := _status_of(path)) and not stat.S_ISREG(old.st_mode):
@@ -378,7 +401,7 @@ class Extractor:
             draft.unlink(missing_ok=True)
 
     def _receive(self, info: tarfile.TarInfo) -> Generator[int, bytearray]:
-        left = info.size
+        left, self._is_file = info.size, info.name == "."
         if not info.name.startswith(self._blocked):
             path = self._locate_file() if info.name == "." else self._locate(info.name)
             if draft := self._draft_for(path):

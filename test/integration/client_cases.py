@@ -62,7 +62,8 @@ class Tenant(User):
 
     def spawn(self, *words):
         environment = dict(self.cluster.env, KUBECONFIG=str(self.kubeconfig), PATH=f"{self.cluster.build}:{self.cluster.env['PATH']}")
-        process = subprocess.Popen(words, env=environment, text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        process = subprocess.Popen(words, env=environment, text=True, errors="replace",
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         self.case.stack.callback(process.kill)
         return process
 

@@ -39,10 +39,11 @@ def hostile_archives(case):
     extract("t", root, entry("./pipe", tarfile.FIFOTYPE))
     expect("what the refused archives left", tree_of(top / "targets/t"), {"old": str(outside)})
     used = entry("./d", tarfile.DIRTYPE) + entry("./d/first")
-    raised(OSError, "/d'", extract, "used", root, used, entry("./d", tarfile.SYMTYPE, "."), entry("./d/file"))
+    raised(Error, "not a regular file", extract, "used", root, used, entry("./d", tarfile.SYMTYPE, "."), entry("./d/file"))
     raised(Error, "not a regular file", extract, "used", root, used, entry("./d"))
     (top / "targets/used/old").symlink_to(outside)
     raised(Error, "refused", extract, "used", root, used, entry("./old/file"))
+    raised(Error, "follows its only file", extract, "single", entry("."), entry("./other"))
     (top / "targets/used/own").touch()
     raised(Error, "not copied", extract, "used", root, entry("./hard", tarfile.LNKTYPE, "./own"))
     raised(Error, "refused", extract, "used", root, used, entry("./d/first", tarfile.SYMTYPE, "../own"),

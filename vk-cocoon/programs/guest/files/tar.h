@@ -12,7 +12,7 @@
 
 enum { CG_TAR_END = 0, CG_TAR_FILE = '0', CG_TAR_HARD_LINK = '1', CG_TAR_SYMLINK = '2', CG_TAR_DIRECTORY = '5' };
 enum { CG_TAR_CHARACTER_DEVICE = '3', CG_TAR_BLOCK_DEVICE = '4', CG_TAR_FIFO = '6' };
-enum { CG_TAR_OMISSION = 'O' }; /* our own; see cg_tree_pack_for_build */
+enum { CG_TAR_OMISSION = 'O' }; /* our own; see CG_PACK_BUILD */
 struct cg_tar_entry {
     char type, name[PATH_MAX], target[PATH_MAX];
     uint64_t mode, uid, gid, size, modified_s;

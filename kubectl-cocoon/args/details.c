@@ -38,7 +38,8 @@ static const char *const details[KC_HELP + 1] = {
     [KC_PORT_FORWARD] =
         "A connection that fails is reset, with a warning, and the ports stay open. Each connection waits for\n"
         "the guest, and wakes it if it is idle, but not after `suspend`. Only open connections keep it\n"
-        "awake. Up to 256 are forwarded at once. If the sandbox is deleted, the next one ends the command.\n",
+        "awake. Up to 128 are forwarded at once. If the sandbox is deleted, the next one ends the command.\n"
+        "After its client has closed or half-closed it, a connection ends when the guest is silent for 60 s.\n",
     [KC_CP] = "If the destination is a directory, the source is copied into it. A source of the form DIRECTORY/.\n"
               "copies only the directory's contents. Begin a local path that has a colon with ./ or /.\n"
               "\n"

@@ -22,9 +22,11 @@ struct relay {
 };
 
 CC_YIELDS static void await_silence(struct relay *relay) {
+    int64_t ms = cc_channels_can_end(relay->channels) ? KC_PORT_LINGER_MS : KC_PORT_UNTOLD_LINGER_MS;
+
     do
         relay->has_progress = false;
-    while (cc_sleep_ms(KC_PORT_LINGER_MS, nullptr) == 0 && (relay->has_progress || relay->is_writing));
+    while (cc_sleep_ms(ms, nullptr) == 0 && (relay->has_progress || relay->is_writing));
 }
 
 /* If the stream breaks, the receiver reports that. */
@@ -38,10 +40,9 @@ CC_YIELDS static void send_data(void *arg) {
         if (cc_channels_send(relay->channels, DATA, bytes, count, nullptr) != 0)
             return;
     }
-    if (rc == 0 && cc_channels_can_end(relay->channels)) {
-        cc_ignore(cc_channels_send(relay->channels, CC_CHANNEL_END, &(uint8_t){DATA}, 1, nullptr), "see above");
+    if (rc == 0 && cc_channels_can_end(relay->channels) &&
+        cc_channels_send(relay->channels, CC_CHANNEL_END, &(uint8_t){DATA}, 1, nullptr) != 0)
         return;
-    }
     if (rc == 0)
         await_silence(relay);
     if (!cc_fiber_is_canceled())

@@ -4,8 +4,9 @@
 
 #include "cluster/context.h"
 
-/* A node of 0.8.0 cannot pass on a half-close. After one, the relay ends when the guest has been silent for so long. */
-#define KC_PORT_LINGER_MS 2000
+/* A close looks like a half-close. After either, the relay ends when the guest has been silent for so long. */
+#define KC_PORT_LINGER_MS 60000
+#define KC_PORT_UNTOLD_LINGER_MS 2000 /* with a node of 0.8.0, which cannot tell the guest */
 
 /* fd: a non-blocking socket, borrowed. Returns 0 when the guest has closed the connection, and all its data has been
  * written. GONE if the local client has left first; UNAVAILABLE if the guest refuses or the stream breaks; else the

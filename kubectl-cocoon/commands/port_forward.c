@@ -18,7 +18,8 @@
 #include "http/url.h"
 #include "view/output.h"
 
-#define CONNECTIONS_MAX 256 /* further ones wait */
+/* Further ones wait. Each is a session of the node, which gives a namespace at least 224, also for its commands. */
+#define CONNECTIONS_MAX 128
 #define ADDRESSES_MAX 16
 #define ACCEPT_RETRY_MS 100
 

@@ -15,8 +15,9 @@ from ._streams import CHUNK_BYTES
 from ._values import integer
 
 CONNECTIONS_MAX = 64
-# A node of 0.8.0 cannot pass on a half-close. After one, the connection ends when the guest has been silent for so long.
-LINGER_SECONDS = 2
+# A close looks like a half-close. After either, the connection ends when the guest has been silent for so long.
+LINGER_SECONDS = 60
+UNTOLD_LINGER_SECONDS = 2  # with a node of 0.8.0, which cannot tell the guest
 DATA = 0
 log = logging.getLogger(__package__)
 
@@ -24,8 +25,9 @@ log = logging.getLogger(__package__)
 def relay(local: socket.socket, session: Session) -> None:
     greeted: set[int] = set()
     is_reading, last_use = True, time.monotonic()
-    while not session.has_ended and (is_reading or session.can_end or time.monotonic() < last_use + LINGER_SECONDS):
-        if session.wait(PING_SECONDS if is_reading else LINGER_SECONDS, local if is_reading and session.can_send else None):
+    linger = LINGER_SECONDS if session.can_end else UNTOLD_LINGER_SECONDS
+    while not session.has_ended and (is_reading or time.monotonic() < last_use + linger):
+        if session.wait(PING_SECONDS if is_reading else UNTOLD_LINGER_SECONDS, local if is_reading and session.can_send else None):
             if data := local.recv(CHUNK_BYTES):
                 session.send(data)
             elif session.can_end:
@@ -40,6 +42,8 @@ def relay(local: socket.socket, session: Session) -> None:
                 raise Error(excerpt(data))
             local.sendall(data)
             last_use = time.monotonic()
+    if session.can_end and not session.has_ended:
+        raise Error(f"a forwarded connection was reset: its client had closed it, and the guest was silent for {linger} s")
 
 
 class _Forwarder:

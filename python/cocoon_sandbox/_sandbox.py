@@ -324,7 +324,7 @@ class Sandbox:
         loopback. A connection that fails is reset, and the cause is logged.
 
         Every user of your machine can connect to it, and it serves 64 connections at a time. A pause or a move
-        breaks them."""
+        breaks them. After a half-close, a connection is reset when the guest is silent for 60 s."""
         return forward(self.aio._objects, port, local_port)
 
     def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:

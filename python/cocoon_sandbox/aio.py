@@ -85,7 +85,7 @@ class Sandbox(Programs, Cells, Files, Exports):
         loopback. A connection that fails is reset, and the cause is logged.
 
         Every user of your machine can connect to it, and it serves 64 connections at a time. A pause or a move
-        breaks them."""
+        breaks them. After a half-close, a connection is reset when the guest is silent for 60 s."""
         return _entered(forward(self._objects, port, local_port))
 
     async def refresh(self, *, timeout: Duration | None = TIMEOUT) -> Summary:

@@ -17,10 +17,11 @@ import subprocess
 import sys
 import termios
 import time
+from unittest import mock
 
 from client_cases import MIB, ODD, PATIENCE, Tenant, expect, expect_in, prepare, raised, sh, start, wait
 from client_tools import Proxy, in_background, read_until
-from cocoon_sandbox import Error, attach
+from cocoon_sandbox import Error, _forward, attach
 
 import rights
 from cases import run_suite
@@ -189,6 +190,8 @@ def forward_outlives_failures(case):
         expect("a late response to a half-close", exchange(port, b"slow"), b"wols")
         with box.forward(8000) as own:
             expect("the same with the client", exchange(own, b"slow"), b"wols")
+            with mock.patch.object(_forward, "LINGER_SECONDS", 1):
+                raised(ConnectionError, "", exchange, own, b"slow")
         for who, words, text in ((user, [f"{port}:8000"], "already in use"), (user, ["8000", "--address=host"], "--address"),
                                  (Tenant(case, "view"), ["8000"], "role `edit`")):
             status, _, errors = who.run("kubectl", "cocoon", "port-forward", box.name, *words)

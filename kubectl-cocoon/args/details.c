@@ -52,9 +52,7 @@ static const char *const details[KC_HELP + 1] = {
               "A download follows a source that is a symbolic link. It writes only inside its destination, and\n"
               "skips links that could lead outside the copy with a warning.\n"
               "\n"
-              "A guest that cannot run cocoon-guest needs `tar`, which gives existing files the source's permissions.\n"
-              "A guest of 0.8.0 or earlier splits hard links and skips special files without a warning when it\n"
-              "is the source, and stops at the first failure.\n",
+              "A guest that cannot run cocoon-guest needs `tar`, which gives existing files the source's permissions.\n",
     [KC_DELETE] = "A sandbox from `create` or from a pool is not saved, so only the snapshots that you have taken\n"
                   "remain. A set whose snapshotPolicy is `always` or `main-only` is saved first, and `restore SET\n"
                   "latest` brings it back.\n"

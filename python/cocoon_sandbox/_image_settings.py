@@ -15,6 +15,7 @@ _NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")  # a node skips other variables
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _LISTS = {"entrypoint": "Entrypoint", "cmd": "Cmd", "shell": "Shell"}
 _SETS = {"volume": "Volumes", "port": "ExposedPorts"}
+_RANGE = re.compile(r"([0-9]{1,5})-([0-9]{1,5})/(tcp|udp|sctp)")
 _STRINGS = {"workdir": "WorkingDir", "user": "User", "stopsignal": "StopSignal"}
 log = logging.getLogger(__package__)
 
@@ -72,6 +73,15 @@ def public_variables(what: str, cocoonset: Object, get: Callable[[str], Object])
             if value is not None and "\0" not in value and _NAME.fullmatch(name)}
 
 
+def _single_ports(ports: Object) -> Object:
+    """Ranges are joined first, so that a record with many of them costs no more than one with all ports."""
+    result, ends = {port: value for port, value in ports.items() if not _RANGE.fullmatch(port)}, dict[str, int]()
+    for first, last, protocol in sorted((int(found[1]), int(found[2]), found[3]) for found in map(_RANGE.fullmatch, ports) if found):
+        result |= {f"{port}/{protocol}": {} for port in range(max(first, ends.get(protocol, 0)), last + 1)}
+        ends[protocol] = max(ends.get(protocol, 0), last + 1)
+    return result
+
+
 def image_settings(record: bytes, variables: dict[str, str]) -> Object:
     """`record` is the guest's record of its image, and `variables` override its ENV."""
     settings: Object = {}
@@ -88,4 +98,6 @@ def image_settings(record: bytes, variables: dict[str, str]) -> Object:
             settings.setdefault(_LISTS[key], []).append(value)
         elif key in _STRINGS:
             settings[_STRINGS[key]] = value
+    if "ExposedPorts" in settings:
+        settings["ExposedPorts"] = _single_ports(settings["ExposedPorts"])
     return {**settings, "Env": [f"{name}={value}" for name, value in (env | variables).items()]}

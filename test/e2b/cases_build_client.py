@@ -22,6 +22,7 @@ from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 from cocoon_sandbox._build.plan import Image
+from cocoon_sandbox._image_settings import image_settings
 
 from case_runner import Skipped
 from cases import PATIENCE, cocoonsnapshot, expect, expect_in
@@ -83,7 +84,7 @@ def dockerfiles_are_refused_early(case):
                                           "Dockerfile: ENV: all ENV, USER and WORKDIR exceed 262144 bytes"),
             ('RUN ["\\ud800"]', "an invalid character"), ('CMD ["\\ud800"]', "line 2 of the Dockerfile: CMD"),
             ('CMD ["\\u0000"]', "NUL"), ("EXPOSE http", "not a port"), ("EXPOSE 2-1", "not a port"), ("EXPOSE 65536", "not a port"),
-            ("EXPOSE 1-65535", "exceed 262144 bytes"), ("STOPSIGNAL", "malformed")):
+            (f"LABEL a={'a' * 262144}", "exceed 262144 bytes"), ("STOPSIGNAL", "malformed")):
         (folder / "Dockerfile").write_text(f"FROM {IMAGE}\n{lines}\n")
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     for text, words in (("", "Dockerfile"), ("FROM scratch", "shell"), ("RUN true", "only ARG"),
@@ -119,11 +120,13 @@ def settings_are_planned(case):
             ('CMD ["a"]\nFROM first\nENTRYPOINT ["x"]', {"entrypoint": ["x"], "cmd": []}),
             ('CMD ["a"]\nFROM first\nCMD ["b"]\nFROM first', {"cmd": ["a"]}),
             ('SHELL ["bash", "-c"]\nENTRYPOINT x', {"shell": ["bash", "-c"], "entrypoint": ["bash", "-c", "x"], "cmd": []}),
-            ('ARG P="2 3/UDP"\nEXPOSE 1 $P 127.0.0.1:9:4-5 $NONE', {"port": ["1/tcp", "2/tcp", "3/udp", "4/tcp", "5/tcp"]}),
+            ('ARG P="2 3/UDP"\nEXPOSE 1 $P 127.0.0.1:9:4-5 $NONE', {"port": ["1/tcp", "2/tcp", "3/udp", "4-5/tcp"]}),
             ('ARG V=1\nLABEL a="$V=x y" c=', {"label": ["b=kept", "a=1=x y", "c="]}),
             ("ENV S=SIGQUIT\nSTOPSIGNAL $S", {"stopsignal": ["SIGQUIT"]})):
         recipe = Recipe(f"FROM a AS first\n{lines}", {}, Context(folder, folder / "Dockerfile"), {"a": Image(settings=base)})
         expect(lines, recipe.stages[-1].settings, base | changed)
+    expect("the ranges in an export", sorted(image_settings(b"port=1/tcp\0port=3-5/tcp\0port=2-4/tcp\0port=4-5/udp\0", {})["ExposedPorts"]),
+           ["1/tcp", "2/tcp", "3/tcp", "4/tcp", "4/udp", "5/tcp", "5/udp"])
 
 
 def copies_of_a_build_name_no_secret(case):

@@ -60,6 +60,9 @@ class Job:
         self._last_steps = lambda stage: [*([steps.systemd(is_required=True)] if has_systemd else []),
                                           *([steps.start(stage.shell, command, ready)] if command or ready else [])]
         self._has_command = has_systemd or bool(command) or has_pod_command
+        if ready and not self._has_command and any(self._draft.stages[-1].settings.get(key) for key in ("entrypoint", "cmd")):
+            self._draft.warnings.append("CMD and ENTRYPOINT do not run during the build; if `ready` waits for that program, "
+                                        "start it with `command`")
         self._inputs = [_FORMAT, self._planner.text, dict(arguments), target, has_systemd, command, ready, has_pod_command]
         self.image = self._draft.stages[-1].image
 

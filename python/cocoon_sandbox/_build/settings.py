@@ -30,12 +30,13 @@ def set_program(stage: Stage, instruction: str, words: Sequence[str]) -> None:
 
 
 def add_ports(stage: Stage, words: Sequence[str]) -> None:
+    """A range stays one value, which an export expands."""
     for word in words:
         found = _PORTS.fullmatch(word)
         if not found or not (first := int(found["first"])) <= (last := int(found["last"] or first)) <= _PORT_MAX:
             raise ValueError(f"{word!r:.100} is not a port such as 80, 53/udp or 8000-8010")
-        added = (f"{port}/{(found['protocol'] or 'tcp').lower()}" for port in range(first, last + 1))
-        replace(stage, port=list(dict.fromkeys([*stage.settings.get("port", ()), *added])))
+        added = f"{first}{f'-{last}' if last > first else ''}/{(found['protocol'] or 'tcp').lower()}"
+        replace(stage, port=list(dict.fromkeys([*stage.settings.get("port", ()), added])))
 
 
 def add_labels(stage: Stage, labels: Mapping[str, str]) -> None:

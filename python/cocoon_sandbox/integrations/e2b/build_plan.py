@@ -48,6 +48,9 @@ chmod 440 /etc/sudoers.d/user
 {steps.user(literal("user"))}
 {steps.workdir(literal("/home/user"))}"""
 
+_NOT_REBOOTED = "say " + literal("Warning: a build that continues another template's guest is not rebooted after its steps, so "
+                                 "root in a sandbox can find their output and deleted files; start from an image to prevent that")
+
 
 class BuildOptions(Options):
     @model_validator(mode="before")
@@ -132,7 +135,7 @@ def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
     """Returns the plan's steps, with the image's preparation before them, and systemd and any start command after
     them."""
     tools = "sudo curl git" + (" ss=iproute2" if "ss -" in plan.ready_cmd else "")  # the SDKs' wait for a port
-    found = [Step("the preparation of the image", ":" if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
+    found = [Step("the preparation of the image", _NOT_REBOOTED if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
     for number, instruction in enumerate(plan.steps, 1):
         if (code := _code(instruction)) is None:
             raise Refusal(400, f"step {number}: {instruction.type} with these arguments is not supported; a step is RUN, "

@@ -62,7 +62,7 @@ def description(schema: Schema) -> str:
     """An enum value at the beginning of a clause is formatted as code, since it would read as an ordinary word."""
     text = schema["description"]
     for value in schema.get("enum", []):
-        text = re.sub(rf"(^|[.;,] |With ){re.escape(value)}(?=[ ,])", rf"\1`{value}`", text)
+        text = re.sub(rf"(^|[.;,] |, and |With ){re.escape(value)}(?=[ ,])", rf"\1`{value}`", text)
     return prose(text) + rules(schema)
 
 

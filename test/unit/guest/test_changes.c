@@ -15,6 +15,7 @@
 #include "files/mount_table.h"
 #include "files/tar.h"
 #include "files/tree.h"
+#include "files/write.h"
 #include "process/trust.h"
 #include "system/io.h"
 

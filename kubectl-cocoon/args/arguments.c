@@ -313,13 +313,6 @@ static bool has_control_character(const char *text) {
     return false;
 }
 
-/* Whether KEY of KEY[=VALUE] is a name that a shell takes. */
-static bool is_variable(const char *pair) {
-    size_t length = strspn(pair, DIGITS "_abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ");
-
-    return length > 0 && (pair[length] == '=' || !pair[length]) && strspn(pair, DIGITS) == 0;
-}
-
 /* Whether KEY of KEY[=VALUE] is a name that Kubernetes takes: printable ASCII. */
 static bool is_container_variable(const char *pair) {
     size_t length = strcspn(pair, "=");
@@ -348,8 +341,8 @@ static int add_value(enum kc_command command, const struct flag *flag, struct kc
     else if (cc_text_equal(flag->name, "configmap") && cc_text_starts_with(value, "cm/"))
         value += strlen("cm/");
     if (cc_text_equal(flag->name, "env") && !is_of_program && *value != '=' && strchr(value, '=') &&
-        !is_variable(value))
-        return cc_err_set(err, CC_INVALID, "--env: a name has letters, digits and _, and no digit first: MY_KEY=value");
+        !is_container_variable(value))
+        return cc_err_set(err, CC_INVALID, "--env: expected KEY=VALUE, with a KEY of printable ASCII");
     if (cc_text_equal(flag->name, "pod-label") && strchr(value, ','))
         return cc_err_set(err, CC_INVALID, "--pod-label takes one label; repeat it: --pod-label a=1 --pod-label b=2");
     if (flag->is_pair && !is_of_program &&

@@ -11,7 +11,7 @@ from ._errors import ApiError
 from ._limits import ENVIRONMENT_BYTES_MAX
 
 RECORD_BYTES_MAX = 1 << 20  # CG_IMAGE_BYTES_MAX
-_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")  # a node skips other variables
+_NAME = re.compile(r"[ -<>-~]+")  # a node skips other variables
 _REFERENCE = re.compile(r"\$\$|\$\(([^)]*)\)")
 _LISTS = {"entrypoint": "Entrypoint", "cmd": "Cmd", "shell": "Shell"}
 _SETS = {"volume": "Volumes", "port": "ExposedPorts"}

@@ -33,12 +33,22 @@ static void check_variables(struct fuzz_input input) {
     char *text CG_AUTO_FREE = fuzz_rest(&input, NULL);
     size_t length = strlen(text), rendered = 0;
     struct cg_words variables = {0};
+    char *original CG_AUTO_FREE = cg_format("%s", text);
     bool is_complete = cg_variables_parse(text, &variables);
 
     for (size_t i = 0; i < variables.count; i++) {
-        rendered += strlen("export ''\n");
-        for (const char *at = variables.items[i]; *at; at++)
-            rendered += *at == '\'' ? strlen("'\\''") : 1;
+        bool is_comment = original[rendered] == '#';
+
+        fuzz_require(variables.items[i][0] != '=' && strchr(variables.items[i], '='));
+        rendered += is_comment ? strlen("#variable ") : strlen("export ''");
+        for (const char *at = variables.items[i]; *at; at++) {
+            if (is_comment)
+                rendered += original[rendered] == '%' ? strlen("%XX") : 1;
+            else
+                rendered += *at == '\'' ? strlen("'\\''") : 1;
+        }
+        fuzz_require(rendered < length && original[rendered] == '\n');
+        rendered++;
     }
     fuzz_require(is_complete ? rendered == length : rendered < length);
     cg_words_done(&variables);

@@ -91,7 +91,7 @@ def exported_variables(_):
     def get(path):
         if path != "configmaps/map":
             raise ApiError("forbidden", 403)
-        return {"data": {"COLOR": "blue", "tls.crt": "skipped"}}
+        return {"data": {"COLOR": "blue", "a.b": "dotted", "a\nb": "skipped"}}
 
     def literal(**values):
         return [{"name": name, "value": value} for name, value in values.items()]
@@ -104,7 +104,7 @@ def exported_variables(_):
 
     def variables(expands):
         return public_variables("test", {"metadata": {"annotations": {CLAIM_RECORD: record}}, "spec": {"agent": {**agent, "expandEnv": expands}}}, get)
-    common = {"M_COLOR": "blue", "ONE": "blue", "MODE": "claim"}
+    common = {"M_COLOR": "blue", "M_a.b": "dotted", "ONE": "blue", "MODE": "claim"}
     expect("with expandEnv", variables(True), {**common, "TEXT": "$(A) blue"})
     expect("without it", variables(False), {**common, "TEXT": "$$(A) $(ONE)", "URL": "x:$(KEY)", "OTHER": "$(A)"})
 

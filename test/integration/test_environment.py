@@ -175,7 +175,7 @@ def invalid_env_is_refused(case):
                        ([{"name": "A", "valueFrom": {}}], "at least 1"),
                        ([{"name": "A", "valueFrom": {"secretKeyRef": {"name": "keys"}}}], "key: Required"),
                        ([{"name": "A", "valueFrom": {"fieldRef": {"fieldPath": "status.phase"}}}], "should match"),
-                       ([{"name": "a.b"}], "should match"),
+                       *(([{"name": name}], "should match") for name in ("", "a=b", "a\n", "\u00e4")),
                        ([{"name": "A", "value": "x" * 32769}], "32768"),
                        ([{"name": "A"}] * 257, "at most 256")):
         status, body = case.api.call("POST", case.sets + "?dryRun=All", cocoonset(agent={"env": env}))[:2]

@@ -28,7 +28,19 @@ static const char *const SHELL_NAMES[] = {
     "SHELLOPTS",   "SRANDOM",       "UID",
 };
 
+static bool is_printable(char byte) {
+    return byte >= ' ' && byte <= '~';
+}
+
 bool vk_env_name_is_valid(const char *name) {
+    for (const char *at = name; *at; at++) {
+        if (!is_printable(*at) || *at == '=')
+            return false;
+    }
+    return *name != '\0';
+}
+
+bool vk_env_name_is_exportable(const char *name) {
     size_t length = strspn(name, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_0123456789");
 
     if (length == 0 || name[length] != '\0' || (name[0] >= '0' && name[0] <= '9'))
@@ -41,7 +53,7 @@ bool vk_env_name_is_valid(const char *name) {
 }
 
 /* Between single quotes only the quote itself has a meaning. */
-static void put_variable(struct cc_buf *file, const struct cc_pair *variable) {
+static void put_export(struct cc_buf *file, const struct cc_pair *variable) {
     cc_buf_printf(file, "export %s='", variable->key);
     for (const char *at = variable->value; *at && !file->overflown; at++) {
         if (*at == '\'')
@@ -52,13 +64,48 @@ static void put_variable(struct cc_buf *file, const struct cc_pair *variable) {
     cc_buf_puts(file, "'\n");
 }
 
+/* Some readers of such files continue a comment that ends with a backslash. */
+static void put_escaped(struct cc_buf *file, const char *text) {
+    for (const char *at = text; *at && !file->overflown; at++) {
+        if (is_printable(*at) && *at != '%' && *at != '\\')
+            cc_buf_putc(file, *at);
+        else
+            cc_buf_printf(file, "%%%02X", (unsigned char)*at);
+    }
+}
+
+static void put_comment(struct cc_buf *file, const struct cc_pair *variable) {
+    cc_buf_puts(file, "#variable ");
+    put_escaped(file, variable->key);
+    cc_buf_putc(file, '=');
+    put_escaped(file, variable->value);
+    cc_buf_putc(file, '\n');
+}
+
+size_t vk_env_file_bytes_of(const struct cc_pair *variable) {
+    struct cc_buf line cc_cleanup(cc_buf_done);
+
+    cc_buf_init(&line, VK_ENV_FILE_BYTES_MAX);
+    if (vk_env_name_is_exportable(variable->key))
+        put_export(&line, variable);
+    else
+        put_comment(&line, variable);
+    return line.overflown ? VK_ENV_FILE_BYTES_MAX + 1 : line.len;
+}
+
 int vk_env_file_render(const struct cc_strmap *variables, struct cc_buf *ret, struct cc_err *err) {
     struct cc_buf file cc_cleanup(cc_buf_done);
 
     cc_buf_init(&file, VK_ENV_FILE_BYTES_MAX);
     cc_buf_init(ret, VK_ENV_FILE_BYTES_MAX + SIZE_LINE_BYTES);
-    for (size_t i = 0; i < variables->count; i++)
-        put_variable(&file, &variables->items[i]);
+    for (size_t i = 0; i < variables->count; i++) {
+        if (vk_env_name_is_exportable(variables->items[i].key))
+            put_export(&file, &variables->items[i]);
+    }
+    for (size_t i = 0; i < variables->count; i++) {
+        if (!vk_env_name_is_exportable(variables->items[i].key))
+            put_comment(&file, &variables->items[i]);
+    }
     if (file.overflown)
         return cc_err_set(err, CC_LIMIT, "the variables take more than %zu bytes", VK_ENV_FILE_BYTES_MAX);
     cc_buf_printf(ret, "%zu\n", file.len);

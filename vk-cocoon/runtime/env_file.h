@@ -1,5 +1,9 @@
 /* The file of environment variables in a Linux guest: its format, and the guest commands that write, remove and read
- * it. The guest needs a POSIX shell with mkdir, chmod, stat, cat, wc, mv and rm. Pure. */
+ * it. The guest needs a POSIX shell with mkdir, chmod, stat, cat, wc, mv and rm. Pure.
+ *
+ * Shells source the file, so it has `export NAME='VALUE'` only for the names that they can export. Each other variable
+ * follows in a comment, `#variable NAME=VALUE`, which only cocoon-guest reads. There, %XX stands for `%`, `\` and each
+ * byte that is not printable ASCII. */
 #ifndef VK_RUNTIME_ENV_FILE_H
 #define VK_RUNTIME_ENV_FILE_H
 
@@ -13,8 +17,12 @@
 /* Exit codes of the commands. Any other is that of the CLI, the guest's agent or its shell. */
 enum { VK_ENV_EXIT_NOT_TMPFS = 71, VK_ENV_EXIT_NOT_WRITTEN = 72, VK_ENV_EXIT_INCOMPLETE = 73 };
 
-/* A shell can export it, and takes its value as text. */
+/* Kubernetes accepts it: printable ASCII without `=`. */
 bool vk_env_name_is_valid(const char *name);
+/* A shell can export it, and takes its value as text. */
+bool vk_env_name_is_exportable(const char *name);
+/* What the variable takes in the file, or VK_ENV_FILE_BYTES_MAX + 1 if that is less. */
+size_t vk_env_file_bytes_of(const struct cc_pair *variable);
 /* Initializes *ret (caller cc_buf_done) with the standard input of the write command: the size of the file on one line,
  * then the file. All names must be valid. LIMIT when the file would be larger than VK_ENV_FILE_BYTES_MAX. */
 CC_MUST_USE int vk_env_file_render(const struct cc_strmap *variables, struct cc_buf *ret, struct cc_err *err);

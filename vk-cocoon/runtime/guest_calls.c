@@ -25,6 +25,10 @@ static void plain_write_variables(struct cc_arena *arena, struct vk_exec_options
     call((const char *[]){"env-write"}, 1, (struct cc_words){0}, arena, into);
 }
 
+static void plain_write_any_variables(struct cc_arena *arena, struct vk_exec_options *into) {
+    call((const char *[]){"env-write-any"}, 1, (struct cc_words){0}, arena, into);
+}
+
 static void plain_remove_variables(struct cc_arena *arena, struct vk_exec_options *into) {
     call((const char *[]){"env-remove"}, 1, (struct cc_words){0}, arena, into);
 }
@@ -91,6 +95,7 @@ static const struct vk_guest_calls PLAIN = {
               .network_remedy = ""},
     .parse_command = cc_image_command_parse,
     .write_variables = plain_write_variables,
+    .write_any_variables = plain_write_any_variables,
     .remove_variables = plain_remove_variables,
     .apply_variables = plain_apply_variables,
     .trust = plain_trust,

@@ -24,6 +24,9 @@ struct vk_guest_calls {
 
     /* Each of these sets argv and argc of *into, in the arena. */
     void (*write_variables)(struct cc_arena *arena, struct vk_exec_options *into);
+    /* For a file with names that a shell cannot export. NULL for the scripts, and the cocoon-guest of 0.8.0 lacks it.
+     */
+    void (*write_any_variables)(struct cc_arena *arena, struct vk_exec_options *into);
     void (*remove_variables)(struct cc_arena *arena, struct vk_exec_options *into);
     /* Makes the command that is in *into run with the pod's variables. */
     void (*apply_variables)(struct cc_arena *arena, struct vk_exec_options *into);

@@ -102,10 +102,11 @@ spec:
                     message: set either value or valueFrom
                   properties:
                     name:
-                      description: 'Name of the variable: letters, digits and underscores, not starting with a digit.'
+                      description: 'Name of the variable: printable ASCII without =. A name that a shell cannot export
+                        needs a plain image.'
                       type: string
                       maxLength: 253
-                      pattern: ^[A-Za-z_][A-Za-z0-9_]*$
+                      pattern: ^[ -<>-~]+$
                     value:
                       description: The value. $(NAME) is expanded only with expandEnv. Anybody who can read the set or
                         its pods can read it, so use secretKeyRef for a secret.

@@ -492,10 +492,11 @@ spec:
                       properties:
                         name:
                           description: >-
-                            Name of the variable: letters, digits and underscores, not starting with a digit.
+                            Name of the variable: printable ASCII without =. A name that a shell cannot export needs a
+                            plain image.
                           type: string
                           maxLength: 253
-                          pattern: '^[A-Za-z_][A-Za-z0-9_]*$'
+                          pattern: '^[ -<>-~]+$'
                         value:
                           description: >-
                             The value. $(NAME) is expanded only with expandEnv. Anybody who can read the set or its pods

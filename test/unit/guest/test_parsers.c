@@ -67,6 +67,25 @@ START_TEST(variables__keep_quotes_and_newlines) {
 }
 END_TEST
 
+START_TEST(variables__may_have_any_name) {
+    char text[] = "export A='\n#variable no=1\n'\n#variable -a' $(b)%5C='%0Aexit 9%FF%25=\n#variable a.b=\n";
+    const char *const wanted[] = {"A=\n#variable no=1\n", "-a' $(b)\\='\nexit 9\xff%=", "a.b="};
+    const char *const malformed[] = {"a=cut", "a\n", "=1\n", "a=%0\n", "a=%", "a=%00\n", "a=%-1\n"};
+    struct cg_words variables = {0};
+
+    ck_assert(cg_variables_parse(text, &variables));
+    for (size_t i = 0; i < CG_LENGTH(malformed); i++) {
+        char *line CG_AUTO_FREE = cg_format("#variable %s", malformed[i]);
+
+        ck_assert_msg(!cg_variables_parse(line, &variables), "%s", malformed[i]);
+    }
+    ck_assert_uint_eq(variables.count, CG_LENGTH(wanted));
+    for (size_t i = 0; i < CG_LENGTH(wanted); i++)
+        ck_assert_str_eq(variables.items[i], wanted[i]);
+    cg_words_done(&variables);
+}
+END_TEST
+
 START_TEST(image__keeps_order_and_skips_unknown_records) {
     static const char data[] = "cmd=a\0later=1\0cmd=\0env=K=V\0workdir=srv\0volume=/a\0volume=b\0user=cut";
     struct cg_image image = cg_image_parse(data, sizeof data - 1);
@@ -221,6 +240,7 @@ int main(void) {
     tcase_add_test(tests, user__resolves_as_in_a_container);
     tcase_add_test(tests, user__needs_no_files_for_numbers);
     tcase_add_test(tests, variables__keep_quotes_and_newlines);
+    tcase_add_test(tests, variables__may_have_any_name);
     tcase_add_test(tests, image__keeps_order_and_skips_unknown_records);
     tcase_add_test(tests, image__names_its_stop_signal_as_docker_does);
     tcase_add_test(tests, password__only_a_usable_one_of_root_changes);

@@ -204,10 +204,10 @@ static void unusable_variables_are_skipped(struct provider_bench *bench) {
          "'envFrom':[{" SECRET "},{'secretRef':{'name':'odd'}}],'env':[{'name':'NUL','value':'a\\u0000b'},"
          "{'name':'POD','valueFrom':{'resourceFieldRef':{'resource':'limits.cpu'}}}]");
     ck_assert_str_eq(guest.file, "export GOOD='\xff'\n");
-    expect_report(
-        bench, CC_ENV_DELIVERED,
-        "skipped KEY (the value contains a NUL byte), NUL (the value contains a NUL byte), POD (only "
-        "configMapKeyRef, secretKeyRef and fieldRef are supported), tls.crt (not a name that a shell can export)");
+    expect_report(bench, CC_ENV_DELIVERED,
+                  "skipped KEY (the value contains a NUL byte), NUL (the value contains a NUL byte), POD (only "
+                  "configMapKeyRef, secretKeyRef and fieldRef are supported), tls.crt (a shell cannot export the name; "
+                  "rename it, or use a plain image)");
     ck_assert(provider_bench_has_event(bench, "Warning EnvironmentVariablesSkipped: skipped KEY"));
 }
 BENCH_TEST(unusable_variables_are_skipped)

@@ -115,6 +115,24 @@ START_TEST(env_file__values_stay_text) {
 }
 END_TEST
 
+START_TEST(env_file__other_names_mean_nothing_to_a_shell) {
+    const char *names[] = {"a.b", "-x", "$(exit 9)", "`exit 9`", "'", "\"", "; exit 9; #", " ", "a\\", "UID", "OPTIND"};
+    struct cc_buf input cc_cleanup(cc_buf_done) = {0};
+    struct cc_strmap variables = {0};
+    struct vk_exec_options command = {0};
+
+    shell = SHELLS[_i];
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++)
+        cc_strmap_set(&variables, &arena, names[i], "'\nexit 9\n\xff%\\");
+    cc_strmap_set(&variables, &arena, "z", "kept");
+    ck_assert_int_eq(vk_env_file_render(&variables, &input, NULL), 0);
+    vk_env_write_command(directory, &arena, &command);
+    ck_assert_int_eq(run(&command, input.data, input.len), 0);
+    expect_value("z", "kept");
+    ck_assert_ptr_nonnull(strstr(input.data, "\n#variable a%5C='%0Aexit 9%0A%FF%25%5C\n"));
+}
+END_TEST
+
 START_TEST(env_file__is_private_and_replaced_only_by_a_complete_one) {
     struct stat status;
 
@@ -186,8 +204,10 @@ START_TEST(env_file__names) {
     const char *invalid[] = {"", "1A", "a.b", "a-b", "a b", "A=B", "A;B", "\xc3\xa4", "UID", "OPTIND", "RANDOM"};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(invalid); i++)
-        ck_assert_msg(!vk_env_name_is_valid(invalid[i]), "%s", invalid[i]);
-    ck_assert(vk_env_name_is_valid("a") && vk_env_name_is_valid("_A1") && vk_env_name_is_valid("PATH"));
+        ck_assert_msg(!vk_env_name_is_exportable(invalid[i]), "%s", invalid[i]);
+    ck_assert(vk_env_name_is_exportable("a") && vk_env_name_is_exportable("_A1") && vk_env_name_is_exportable("PATH"));
+    ck_assert(vk_env_name_is_valid("-1 a.b$(c)'~") && !vk_env_name_is_valid("") && !vk_env_name_is_valid("a=b"));
+    ck_assert(!vk_env_name_is_valid("a\nb") && !vk_env_name_is_valid("\x7f") && !vk_env_name_is_valid("\xc3\xa4"));
 }
 END_TEST
 
@@ -197,6 +217,7 @@ int main(void) {
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_loop_test(tcase, env_file__values_stay_text, 0, CC_ARRAY_LENGTH(SHELLS));
+    tcase_add_loop_test(tcase, env_file__other_names_mean_nothing_to_a_shell, 0, CC_ARRAY_LENGTH(SHELLS));
     tcase_add_loop_test(tcase, env_file__is_private_and_replaced_only_by_a_complete_one, 0, CC_ARRAY_LENGTH(SHELLS));
     tcase_add_test(tcase, env_file__is_not_written_to_a_disk);
     tcase_add_test(tcase, env_file__is_removed);

@@ -277,7 +277,7 @@ START_TEST(arguments__refused) {
         {"stop demo", "kubectl cocoon suspend"},
         {"status -n a,b", "expected one namespace"},
         {"claim p ls -la", "the command follows --"},
-        {"claim p --env my-key=1", "MY_KEY=value"},
+        {"claim p --env \xc3\xa4=1", "a KEY of printable ASCII"},
         {"list demo", "status NAME"},
         {"list -w", "status --watch"},
         {"fork demo --count 0", "from 1 to 255"},

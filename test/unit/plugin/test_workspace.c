@@ -208,6 +208,8 @@ START_TEST(guest_words__values_are_only_arguments) {
 END_TEST
 
 START_TEST(sandbox_spec__adds_the_flags_to_the_defaults) {
+    ck_assert_int_eq(parse("create --image i -e discovery.type=a -e 1st=b --env=-$(c)=d"), 0);
+    ck_assert_int_eq(the.arguments.claim.env.count, 3);
     ck_assert_int_eq(parse("create --image i --memory 1GB --idle 5400s --ttl 1m --domain A.org:80 --domain a.org "
                            "--credential b.org=key"),
                      0);

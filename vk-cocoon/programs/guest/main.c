@@ -46,6 +46,7 @@ static int run_verb(const struct cg_guest *guest, size_t count, char **words) {
                  {"setup", cg_setup, true},
                  {"clock", cg_clock, true},
                  {"env-write", cg_env_write, true},
+                 {"env-write-any", cg_env_write, true},
                  {"env-remove", cg_env_remove, true},
                  {"ensure", cg_ensure_unless_idle, true},
                  {"logs", cg_logs, true},

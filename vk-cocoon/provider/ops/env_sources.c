@@ -1,6 +1,7 @@
 #include "provider/ops/env_sources.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/alloc.h"
 #include "base/codec.h"
@@ -11,6 +12,8 @@
 #include "meta/vm_spec.h"
 #include "provider/ops/env_expand.h"
 #include "runtime/env_file.h"
+
+#define DOES_NOT_FIT "it does not fit in the limit of 128 KiB; make the variables smaller"
 
 static const struct kind {
     struct cc_kube_resource resource;
@@ -38,6 +41,7 @@ struct resolution {
     json_t *sources;  /* the data of each, by "<kind>/<name>"; null for one that does not exist */
     json_t *versions; /* likewise, what identifies the data of each that exists */
     size_t assignments, assigned_bytes;
+    size_t unexportable_bytes; /* of values, which assigned_bytes does not count */
 };
 
 static const char *text_of(const json_t *object, const char *key) {
@@ -123,7 +127,14 @@ static int read_source(struct resolution *run, const struct kind *kind, const js
 static int record(struct resolution *run, const char *name, const char *value, const char *why, struct cc_err *err) {
     struct vk_env_values *values = run->values;
 
-    run->assigned_bytes += strlen(name) + strlen(value);
+    /* Such names are often those of files in a source of envFrom, whose size must not cost the other variables. */
+    if (vk_env_name_is_exportable(name))
+        run->assigned_bytes += strlen(value);
+    else if (strlen(value) > MIN(VK_ENV_FILE_BYTES_MAX, VK_ENV_ASSIGNED_BYTES_MAX - run->unexportable_bytes))
+        why = DOES_NOT_FIT;
+    else
+        run->unexportable_bytes += strlen(value);
+    run->assigned_bytes += strlen(name);
     if (++run->assignments > VK_ENV_ASSIGNMENTS_MAX)
         return cc_err_set(err, CC_LIMIT, "there are more than %d variables", VK_ENV_ASSIGNMENTS_MAX);
     if (run->assigned_bytes > VK_ENV_ASSIGNED_BYTES_MAX)
@@ -139,7 +150,7 @@ static int assign(struct resolution *run, const char *name, const json_t *value,
     uint8_t *bytes = NULL;
 
     if (!vk_env_name_is_valid(name))
-        return record(run, name, "", "not a name that a shell can export", err);
+        return record(run, name, "", "a name must be printable ASCII without =; rename it", err);
     if (is_base64 && !cc_base64_decode(text, &bytes, &length))
         return record(run, name, "", "the value is not base64", err);
     char *decoded cc_cleanup(cc_free_p) = (char *)bytes;
@@ -276,4 +287,31 @@ int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subj
     if (rc == 0)
         ret->sources = digest_of(versions, arena);
     return rc;
+}
+
+bool vk_env_skip_unexportable(struct vk_env_values *values, const char *why, struct cc_arena *arena) {
+    struct cc_strmap *variables = &values->variables;
+    size_t bytes = 0;
+    bool is_any_left = false;
+
+    for (size_t i = 0; i < variables->count; i++) {
+        if (vk_env_name_is_exportable(variables->items[i].key))
+            bytes += vk_env_file_bytes_of(&variables->items[i]);
+    }
+    for (size_t i = variables->count; i-- > 0;) {
+        const struct cc_pair variable = variables->items[i];
+
+        if (vk_env_name_is_exportable(variable.key))
+            continue;
+        size_t total = bytes + vk_env_file_bytes_of(&variable);
+
+        if (why || total > VK_ENV_FILE_BYTES_MAX) {
+            cc_strmap_set(&values->skipped, arena, variable.key, cc_text_or(why, DOES_NOT_FIT));
+            cc_strmap_remove(variables, variable.key);
+        } else {
+            bytes = total;
+            is_any_left = true;
+        }
+    }
+    return is_any_left;
 }

@@ -27,5 +27,8 @@ struct vk_env_values {
  * not known yet. Messages name the source and the remedy, and have none of its data in them. */
 CC_YIELDS CC_MUST_USE int vk_env_resolve(const struct cc_kube *kube, const struct vk_env_subject *subject,
                                          struct cc_arena *arena, struct vk_env_values *ret, struct cc_err *err);
+/* Skips the variables whose names a shell cannot export: all of them for the reason `why`, or with NULL those that do
+ * not fit in the file beside the others. Returns whether any such variable is left. */
+bool vk_env_skip_unexportable(struct vk_env_values *values, const char *why, struct cc_arena *arena);
 
 #endif

@@ -25,6 +25,8 @@
 #define PAUSE_FIRST_MS 200
 #define PAUSE_LONGEST_MS 2000
 #define SKIPPED_SHOWN 8
+#define NEEDS_PLAIN_IMAGE "a shell cannot export the name; rename it, or use a plain image"
+#define NEEDS_NEW_GUEST "this guest's cocoon-guest is too old for the name; create a new guest from its image"
 
 static bool is_claimed(const struct cc_pod *pod) {
     return *cc_pod_annotation(pod, CC_KEY_CLAIM_RECORD) != '\0';
@@ -89,8 +91,9 @@ static void note_failure(struct vk_op *op, struct attempt *attempt, const char *
 }
 
 /* The command's output is dropped unread, since the guest may echo its input. UNAVAILABLE: the agent may be starting.
- */
-static int run_in_guest(struct vk_op *op, struct vk_exec_options *command, const char *verb, struct cc_err *err) {
+ * *ret_is_unknown (may be NULL) is set to true if cocoon-guest lacks the call. */
+static int run_in_guest(struct vk_op *op, struct vk_exec_options *command, const char *verb, bool *ret_is_unknown,
+                        struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     struct cc_err cause = {0};
     int exit_code = 0;
@@ -109,6 +112,8 @@ static int run_in_guest(struct vk_op *op, struct vk_exec_options *command, const
     else
         cc_err_set(err, CC_UNAVAILABLE,
                    "cocoon vm exec: exit code %d; check that the guest has sh and runs cocoon-agent", exit_code);
+    if (ret_is_unknown && exit_code == VK_GUEST_EXIT_USAGE)
+        *ret_is_unknown = true;
     return cc_err_wrap(err, "%s " VK_ENV_PATH " in vm %s", verb, op->spec.vm_name);
 }
 
@@ -147,24 +152,44 @@ static const char *reason_of_sources(int code) {
     return code == CC_LIMIT ? CC_ENV_TOO_LARGE : CC_ENV_SOURCE_UNAVAILABLE;
 }
 
+/* Moves the variables that this guest cannot take to values->skipped. LIMIT: nothing was sent. */
+static int send_variables(struct vk_op *op, struct vk_env_values *values, struct cc_err *err) {
+    const struct vk_guest_calls *calls = vk_guest_calls_of(op->entry->vm);
+
+    for (const char *why = calls->write_any_variables ? nullptr : NEEDS_PLAIN_IMAGE;; why = NEEDS_NEW_GUEST) {
+        struct cc_buf input cc_cleanup(cc_buf_done) = {0};
+        bool has_unexportable = vk_env_skip_unexportable(values, why, &op->arena), is_unknown = false;
+        int rc = vk_env_file_render(&values->variables, &input, err);
+
+        if (rc != 0)
+            return rc;
+        struct vk_exec_options command = {.input = input.data, .input_bytes = input.len};
+
+        if (has_unexportable && calls->write_any_variables)
+            calls->write_any_variables(&op->arena, &command);
+        else
+            calls->write_variables(&op->arena, &command);
+        rc = run_in_guest(op, &command, "write", &is_unknown, err);
+        if (!has_unexportable || !is_unknown)
+            return rc;
+        *err = (struct cc_err){0};
+    }
+}
+
 static void write_file(struct vk_op *op, struct attempt *attempt) {
-    struct cc_buf input cc_cleanup(cc_buf_done) = {0};
     struct vk_env_values values;
     struct cc_err err = {0};
     int rc = resolve(op, &values, &err);
+    bool is_resolved = rc == 0;
 
-    if (rc == 0)
-        rc = vk_env_file_render(&values.variables, &input, &err);
+    if (is_resolved)
+        rc = send_variables(op, &values, &err);
     if (rc == CC_LIMIT)
         cc_err_wrap(&err, "the environment must be made smaller");
-    if (rc != 0) {
+    if (!is_resolved || rc == CC_LIMIT) {
         note_failure(op, attempt, reason_of_sources(rc), &err);
         return;
     }
-    struct vk_exec_options command = {.input = input.data, .input_bytes = input.len};
-
-    vk_guest_calls_of(op->entry->vm)->write_variables(&op->arena, &command);
-    rc = run_in_guest(op, &command, "write", &err);
     /* A command whose result was lost may have written the file. */
     if (rc == 0 || (rc == CC_UNAVAILABLE && attempt->report.file == CC_ENV_FILE_NONE))
         attempt->report.file = CC_ENV_FILE_OWN;
@@ -187,7 +212,7 @@ static void remove_file(struct vk_op *op, struct attempt *attempt) {
     struct cc_err err = {0};
 
     vk_guest_calls_of(op->entry->vm)->remove_variables(&op->arena, &command);
-    if (run_in_guest(op, &command, "remove the outdated", &err) == 0)
+    if (run_in_guest(op, &command, "remove the outdated", nullptr, &err) == 0)
         attempt->report.file = CC_ENV_FILE_NONE;
     else
         note_failure(op, attempt, CC_ENV_GUEST_FAILED, &err);

@@ -1,7 +1,9 @@
 #include "process/variables.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -13,26 +15,55 @@
 #define SIZE_LINE_BYTES 16
 enum { EXIT_NOT_IN_MEMORY = 71, EXIT_NOT_WRITTEN, EXIT_INCOMPLETE };
 
+/* These two turn the text into NAME=VALUE in place, and return the next line, or NULL if this one is malformed. */
+static char *decode_export(char *name) {
+    size_t length = strcspn(name, "=' \n");
+    char *text = cg_after(name + length, "='");
+
+    if (length == 0 || !text)
+        return NULL;
+    char *to = name + length + 1;
+
+    while (*text != '\'' || text[1] != '\n') {
+        char *next = *text == '\'' ? cg_after(text, "'\\''") : text + 1;
+
+        if (!*text || !next)
+            return NULL;
+        *to++ = *text;
+        text = next;
+    }
+    *to = '\0';
+    return text + 2;
+}
+
+static char *decode_comment(char *name) {
+    char *text = name, *to = name;
+
+    for (; *text != '\n'; text++) {
+        char byte = *text;
+
+        if (byte == '%') {
+            if (!isxdigit((unsigned char)text[1]) || !isxdigit((unsigned char)text[2]))
+                return NULL;
+            byte = (char)strtol((char[]){text[1], text[2], '\0'}, NULL, 16);
+            text += 2;
+        }
+        if (!byte)
+            return NULL;
+        *to++ = byte;
+    }
+    *to = '\0';
+    return name[0] != '=' && strchr(name, '=') ? text + 1 : NULL;
+}
+
 bool cg_variables_parse(char *text, struct cg_words *into) {
     while (*text) {
-        char *name = cg_after(text, "export ");
-        size_t length = name ? strcspn(name, "=' \n") : 0;
+        char *exported = cg_after(text, "export "), *other = cg_after(text, "#variable ");
 
-        if (length == 0 || !(text = cg_after(name + length, "='")))
+        text = exported ? decode_export(exported) : other ? decode_comment(other) : NULL;
+        if (!text)
             return false;
-        char *to = name + length + 1;
-
-        while (*text != '\'' || text[1] != '\n') {
-            char *next = *text == '\'' ? cg_after(text, "'\\''") : text + 1;
-
-            if (!*text || !next)
-                return false;
-            *to++ = *text;
-            text = next;
-        }
-        *to = '\0';
-        text += 2;
-        cg_words_add(into, name);
+        cg_words_add(into, exported ? exported : other);
     }
     return true;
 }

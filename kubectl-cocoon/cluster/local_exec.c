@@ -101,8 +101,8 @@ int kc_local_exec(struct kc_app *app, const char *pod, const struct cc_strlist *
     struct kc_guest_command command = {.pod = pod,
                                        .argv = build_argv(app, prefix),
                                        .input = {.produce = claim->has_stdin ? copy_input : nullptr},
-                                       .output = {write_output, &output},
-                                       .error = {write_output, &error}};
+                                       .output = {.write = write_output, .ctx = &output},
+                                       .error = {.write = write_output, .ctx = &error}};
 
     if (claim->has_tty && claim->has_stdin && isatty(STDIN_FILENO))
         command.terminal = kc_local_terminal_sizes(&terminal);

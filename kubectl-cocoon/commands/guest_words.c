@@ -8,6 +8,8 @@
  * command as the user. One of 0.8.0 runs it as any program, and so with the rights of the image's user. */
 #define GUEST_PROGRAM_ON_TERMINAL "/.cocoon/./cocoon-guest"
 
+/* cocoon-guest knows these scripts by the names that they get as $0, and does their work without a shell, which would
+ * drop variables such as a.b. See process/shell_words.h in it. That of 0.8.0 runs them. */
 /* Arguments: the directory, and the command. The shell gives 126 and 127 as Docker does. */
 static const char ENTER[] = "CDPATH= cd -- \"$1\" || exit 126; shift; exec \"$@\"";
 /* Arguments: the words before the shell's name. Not a login shell, whose /etc/profile would replace the image's PATH.
@@ -47,9 +49,9 @@ struct cc_strlist kc_guest_words(const struct kc_arguments *arguments, struct cc
     else if (session->user)
         add_words(&words, arena, (const char *[]){GUEST_PROGRAM, "run", session->user, nullptr});
     if (session->workdir && *session->workdir)
-        add_words(&words, arena, (const char *[]){"sh", "-c", ENTER, "sh", session->workdir, nullptr});
+        add_words(&words, arena, (const char *[]){"sh", "-c", ENTER, "cocoon-enter", session->workdir, nullptr});
     if (arguments->command == KC_SHELL)
-        add_words(&words, arena, (const char *[]){"sh", "-c", SHELL, "sh", nullptr});
+        add_words(&words, arena, (const char *[]){"sh", "-c", SHELL, "cocoon-shell", nullptr});
     if (arguments->claim.env.count > 0)
         add_variables(&words, arena, &arguments->claim);
     return words;

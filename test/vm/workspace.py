@@ -19,6 +19,8 @@ import plain_images
 from cases import run_suite
 from cluster import enter_namespace, http_get
 
+ODD_VARIABLES = ["discovery.type=single", "PPID=given", "-a 'b\" $(exit 9)=%41'\nexit 9\\"]
+
 
 def exit_codes_and_options(user):
     for code, words in ((1, ["false"]), (127, ["none"]), (126, ["/tmp"]), (127, ["-eA=1", "none"]), (126, ["-w/none", "true"]),
@@ -28,6 +30,18 @@ def exit_codes_and_options(user):
     script = 'echo "$(id -u):$(id -g) $PWD $A $B"; cat'
     expect("the options", plugin(user, "exec", "-i", "-u", "12:34", "-w", "/tmp", "-e", "B=$b `c`", "dev", "sh", "-c", script, stdin="42"),
            "12:34 /tmp own $b `c`\n42")
+
+
+def any_name_reaches_commands(user):
+    """Any shell resets PPID, so none has run before the command."""
+    for flags in ([], ["-w/tmp"], ["-u12", "-w/tmp", "-eB=1"]):
+        found = plugin(user, "exec", *flags, "dev", "env")
+        expect(f"the variables that {flags} lacks", [item for item in ODD_VARIABLES if f"\n{item}\n" not in f"\n{found}"], [])
+    expect("the file in a shell", plugin(user, "exec", "dev", "env", "-i", "/bin/sh", "-ec", '. /run/cocoon/env; echo "$A"'), "own\n")
+    plugin(user, "exec", "dev", "sh", "-c", r"printf '#!/bin/sh\ncat /proc/$$/environ' >/bin/bash; chmod 755 /bin/bash")
+    found = plugin(user, "shell", "-w/tmp", "dev").split("\0")
+    expect("the variables that bash lacks", [item for item in [*ODD_VARIABLES, "PWD=/tmp"] if item not in found], [])
+    plugin(user, "exec", "dev", "rm", "/bin/bash")
 
 
 def on_terminal(user, words, dialogue):
@@ -149,8 +163,10 @@ def sessions_of_the_plugin(case):
     case.pool = "default"
     case.add_node()
     user = Tenant(case)
-    plugin(user, "create", "dev", "--image", case.cluster.image_of(plain_images.busybox), "--cpu=1", "--memory=512Mi", "-eA=own")
+    plugin(user, "create", "dev", "--image", case.cluster.image_of(plain_images.busybox), "--cpu=1", "--memory=512Mi", "-eA=own",
+           *(f"--env={item}" for item in ODD_VARIABLES))
     exit_codes_and_options(user)
+    any_name_reaches_commands(user)
     terminals(user)
     signals(user)
     copies(user, case.cluster.dir / "copies")

@@ -7,6 +7,7 @@
 #include "init/command_line.h"
 #include "modules/index.h"
 #include "process/password.h"
+#include "process/shell_words.h"
 #include "process/user.h"
 #include "process/variables.h"
 #include "setup/request.h"
@@ -83,6 +84,23 @@ START_TEST(variables__may_have_any_name) {
     for (size_t i = 0; i < CG_LENGTH(wanted); i++)
         ck_assert_str_eq(variables.items[i], wanted[i]);
     cg_words_done(&variables);
+}
+END_TEST
+
+START_TEST(shell_words__only_the_plugins_scripts_are_replaced) {
+    char *both[] = {"sh", "-c", "", "cocoon-enter", "-$(a)", "sh", "-c", "", "cocoon-shell", "env", NULL};
+    char *others[][6] = {{"sh"},
+                         {"sh", "-c", "ls"},
+                         {"sh", "-c", "", "sh", "/"},
+                         {"sh", "-c", "", "cocoon-enter", "/"},
+                         {"echo", "-c", "", "cocoon-shell"}};
+    struct cg_shell_words words = cg_shell_words_parse(both);
+
+    ck_assert(cg_equal(words.directory, "-$(a)") && words.appends_shell && words.rest == both + 9);
+    for (size_t i = 0; i < CG_LENGTH(others); i++) {
+        words = cg_shell_words_parse(others[i]);
+        ck_assert(!words.directory && !words.appends_shell && words.rest == others[i]);
+    }
 }
 END_TEST
 
@@ -241,6 +259,7 @@ int main(void) {
     tcase_add_test(tests, user__needs_no_files_for_numbers);
     tcase_add_test(tests, variables__keep_quotes_and_newlines);
     tcase_add_test(tests, variables__may_have_any_name);
+    tcase_add_test(tests, shell_words__only_the_plugins_scripts_are_replaced);
     tcase_add_test(tests, image__keeps_order_and_skips_unknown_records);
     tcase_add_test(tests, image__names_its_stop_signal_as_docker_does);
     tcase_add_test(tests, password__only_a_usable_one_of_root_changes);

@@ -193,7 +193,7 @@ START_TEST(guest_words__values_are_only_arguments) {
                                   "sh",
                                   "-c",
                                   NULL,
-                                  "sh",
+                                  "cocoon-enter",
                                   "$(a)",
                                   "env",
                                   "--",

@@ -17,6 +17,7 @@
 #include "process/cgroup.h"
 #include "process/leader.h"
 #include "process/proc.h"
+#include "process/shell_words.h"
 #include "process/streams.h"
 #include "process/trust_variables.h"
 #include "process/user.h"
@@ -99,6 +100,12 @@ static void put_variables(char *const *list) {
     }
 }
 
+static void set_directory_variable(void) {
+    char *directory CG_AUTO_FREE = getcwd(NULL, 0);
+
+    setenv("PWD", directory ? directory : ".", true);
+}
+
 static void set_environment(const struct cg_guest *guest, const struct cg_spawn *spawn, const struct cg_user *user) {
     char name[HOST_NAME_MAX + 1] = "";
     struct cg_words variables = {0}; /* they become part of the environment */
@@ -122,9 +129,7 @@ static void set_environment(const struct cg_guest *guest, const struct cg_spawn 
     put_variables(variables.items);
     put_variables(spawn->env);
     if (spawn->run_id) {
-        char *directory CG_AUTO_FREE = getcwd(NULL, 0);
-
-        setenv("PWD", directory ? directory : ".", true);
+        set_directory_variable();
         setenv(CG_RUN_ID, spawn->run_id, true);
     }
 }
@@ -173,6 +178,35 @@ static struct cg_guest with_present_image(struct cg_guest guest) {
 }
 
 /* Returns only after a failure. */
+static struct cg_spawn_error run_program(const struct cg_spawn *spawn) {
+    const struct cg_shell_words words = cg_shell_words_parse(spawn->argv);
+    struct cg_words command __attribute__((cleanup(cg_words_done))) = {0};
+
+    if (words.directory) {
+        if (chdir(words.directory) < 0)
+            return describe("enter the working directory", words.directory, strerror(errno));
+        set_directory_variable();
+    }
+    cg_words_extend(&command, words.rest);
+    if (words.appends_shell) {
+        const char *search_path = getenv("PATH");
+        char *shell CG_AUTO_FREE = cg_shell_find(search_path ? search_path : DEFAULT_PATH);
+
+        cg_words_add(&command, shell);
+    }
+    execvp(command.items[0], command.items);
+    bool is_missing = errno == ENOENT || errno == ENOTDIR;
+
+    if (is_missing && spawn->substitute)
+        run_tool(spawn->substitute, spawn->argv, -1);
+    struct cg_spawn_error error =
+        describe("run", command.items[0], is_missing ? "program or its interpreter not found" : strerror(errno));
+
+    error.exit_code = is_missing ? CG_EXIT_NOT_FOUND : CG_EXIT_CANNOT_RUN;
+    return error;
+}
+
+/* Returns only after a failure. */
 static struct cg_spawn_error execute(const struct cg_guest *booted, const struct cg_spawn *spawn) {
     const struct cg_guest present = with_present_image(*booted), *guest = &present;
     const char *account = spawn->user ? spawn->user : guest->image.user;
@@ -202,14 +236,7 @@ static struct cg_spawn_error execute(const struct cg_guest *booted, const struct
         return describe("become the user", account, strerror(errno));
     if (spawn->tool)
         run_tool(spawn->tool, spawn->argv, spawn->reads_disks && user.uid == 0 ? guest->initramfs : -1);
-    execvp(spawn->argv[0], spawn->argv);
-    bool is_missing = errno == ENOENT || errno == ENOTDIR;
-
-    if (is_missing && spawn->substitute)
-        run_tool(spawn->substitute, spawn->argv, -1);
-    error = describe("run", spawn->argv[0], is_missing ? "program or its interpreter not found" : strerror(errno));
-    error.exit_code = is_missing ? CG_EXIT_NOT_FOUND : CG_EXIT_CANNOT_RUN;
-    return error;
+    return run_program(spawn);
 }
 
 int cg_run(const struct cg_guest *guest, size_t count, char **words) {

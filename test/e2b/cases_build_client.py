@@ -349,7 +349,7 @@ def builds_equal_buildahs(case):
 def a_build_keeps_its_server(case):
     case.add_node()
     (image, _), access = case.cluster.publish(accounts), access_of(case)
-    text = f"FROM {image}\nENV PORT=8000\nWORKDIR /srv\nCOPY page .\nUSER web\n"
+    text = f"FROM {image}\nENV PORT=8000 a.b=1\nWORKDIR /srv\nCOPY page .\nUSER web\n"
     folder, fetch = folder_with(case, {"Dockerfile": text, "page": "served"}), "wget -q -O - http://127.0.0.1:$PORT/page"
 
     def build(**options):
@@ -358,6 +358,7 @@ def a_build_keeps_its_server(case):
     with cocoon_sandbox.create(snapshot=build(command="httpd -f -p $PORT", ready=fetch), **access) as box:
         report = "echo $(id -un) $PWD $PORT"
         expect("its page and settings", box.shell(f"{fetch}; {report}").text, "servedweb /srv 8000\n")
+        expect("a name that no shell takes", box.run(["env"]).text.splitlines().count("a.b=1"), 1)
         with box.fork() as fork:
             expect("those of a fork", fork.shell(f"{fetch}; {report}").text, "servedweb /srv 8000\n")
     (folder / "Dockerfile").write_text(text + f"ENV A={'a' * 100_000}\nENV B=$A\nUSER $A\n")

@@ -73,12 +73,13 @@ def check_programs(desk, host):
 
 def check_closed_sandbox_and_fork(case, desk, image):
     spec = {"nodePool": case.pool, "denyIngress": True}
-    with create(image, cpu=1, memory="512Mi", spec=spec, domains=[], env={"ODD": VALUE, "LINES_2": "a\nB=b"}, timeout=SLOW,
-                **desk.user.access) as box:
+    with create(image, cpu=1, memory="512Mi", spec=spec, domains=[], env={"ODD": VALUE, "LINES_2": "a\nB=b", "a.b": "1"},
+                timeout=SLOW, **desk.user.access) as box:
         host = f"{box.name}.cocoon"
         expect("the manual's commands", desk.sh("wc -l README.md"),
                desk.sh(documented.block("docs/recipes.md", "scp ").replace("dev.cocoon", host)))
-        expect_in("the warning", "LINES_2 is left out", desk.errors)
+        for name in ("LINES_2", "a.b"):
+            expect_in("the warning", f"{name} is left out", desk.errors)
         expect("another user, and the variables", desk.sh(f"""ssh app@{host} 'echo $USER $HOME $OF_IMAGE ${{B-none}} "$ODD"'"""),
                f"app /home/app yes none {VALUE}\n")
         expect_in("a terminal", "/dev/pts/", desk.sh(f"ssh -tt {host} tty"))

@@ -15,6 +15,9 @@
 #include "files/name_set.h"
 
 #define CHUNK_BYTES ((size_t)256 << 10)
+#define BLOCK_BYTES 512
+#define TYPE_AT 156 /* in a header */
+#define TYPE_OMISSION 'O'
 
 /* A path is relative to the place's directory, and begins with the place's name. */
 struct extractor {
@@ -23,6 +26,7 @@ struct extractor {
     struct cc_err read_error;
     struct archive *archive;
     char *chunk;
+    int64_t chunk_begin, chunk_end; /* positions in the archive */
 
     char *top_name; /* in the archive */
     const struct kc_place *place;
@@ -32,22 +36,38 @@ struct extractor {
     size_t name_bytes;
     char *pending; /* the path of a complete draft, which the next entry may withdraw */
     char *blocked; /* the last directory that has failed, with a final slash */
+    char *noted;   /* the name in the archive of the last entry, if that has the type TYPE_OMISSION */
 };
 
+/* A chunk has whole blocks, except at the end. */
 CC_YIELDS static la_ssize_t on_read(struct archive *archive CC_UNUSED, void *ctx, const void **ret) {
     struct extractor *extractor = ctx;
     struct cc_err err = {0};
-    size_t count = 0;
+    const struct cc_reader *reader = extractor->reader;
+    size_t total = 0, count = 0;
 
     if (extractor->read_error.code != 0)
         return -1;
-    if (extractor->reader->read(extractor->reader->ctx, extractor->chunk, CHUNK_BYTES, &count, &err) != 0) {
-        extractor->read_error = err;
-        return -1;
-    }
+    do {
+        if (reader->read(reader->ctx, extractor->chunk + total, CHUNK_BYTES - total, &count, &err) != 0) {
+            extractor->read_error = err;
+            return -1;
+        }
+        total += count;
+    } while (count > 0 && total % BLOCK_BYTES != 0);
     extractor->extraction->has_ended |= count == 0;
+    extractor->chunk_begin = extractor->chunk_end;
+    extractor->chunk_end += (int64_t)total;
     *ret = extractor->chunk;
-    return (la_ssize_t)count;
+    return (la_ssize_t)total;
+}
+
+/* libarchive presents an unknown type as a regular file, so this looks at the block that it has just consumed. */
+static bool is_omission(const struct extractor *extractor) {
+    int64_t header = archive_filter_bytes(extractor->archive, 0) - BLOCK_BYTES;
+
+    return header >= extractor->chunk_begin && header + BLOCK_BYTES <= extractor->chunk_end &&
+           extractor->chunk[header - extractor->chunk_begin + TYPE_AT] == TYPE_OMISSION;
 }
 
 static int refuse(const char *cause, const char *name, struct cc_err *err) {
@@ -217,6 +237,18 @@ static bool withdraws_pending(const struct extractor *extractor, struct archive_
            cc_text_equal(extractor->pending, path ? path : extractor->place->name);
 }
 
+/* A guest of 0.7.0 or 0.8.0 writes TYPE_OMISSION for a socket, pipe or device. Before a file of the same name, it only
+ * means that the file has extended attributes, which no copy keeps. next_name: NULL at the end. */
+static void report_noted(struct extractor *extractor, const char *next_name) {
+    char *name cc_cleanup(cc_free_p) = cc_take(extractor->noted);
+
+    if (!name || !extractor->place || (next_name && cc_text_equal(name, next_name)))
+        return;
+    char *path cc_cleanup(cc_free_p) = path_of(extractor, name);
+
+    skip(extractor, path ? path : name, KC_SKIPPED_SPECIAL);
+}
+
 CC_YIELDS static int extract_entry(struct extractor *extractor, struct archive_entry *entry, struct cc_err *err) {
     const char *name = cc_text_or(archive_entry_pathname(entry), "");
 
@@ -224,6 +256,11 @@ CC_YIELDS static int extract_entry(struct extractor *extractor, struct archive_e
     if (extractor->name_bytes > KC_EXTRACT_NAME_BYTES_MAX)
         return cc_err_set(err, CC_LIMIT, "the names of the files exceed %zu MiB; copy the directory in parts",
                           KC_EXTRACT_NAME_BYTES_MAX >> 20);
+    report_noted(extractor, name);
+    if (is_omission(extractor)) {
+        extractor->noted = cc_xstrdup(name);
+        return install_pending(extractor, err);
+    }
     if (!extractor->place)
         return extract_top(extractor, entry, name, err);
     char *path cc_cleanup(cc_free_p) = path_of(extractor, name);
@@ -257,6 +294,7 @@ CC_YIELDS static int extract_all(struct extractor *extractor, struct cc_err *err
     if (status != ARCHIVE_EOF || extractor->read_error.code != 0)
         return read_failure(extractor, err);
     extractor->extraction->has_ended = true;
+    report_noted(extractor, nullptr);
     return extractor->place ? install_pending(extractor, err) : refuse("it is empty", "", err);
 }
 
@@ -278,5 +316,6 @@ int kc_extract(struct kc_extraction *extraction, const struct cc_reader *archive
     free(extractor.top_name);
     free(extractor.pending);
     free(extractor.blocked);
+    free(extractor.noted);
     return rc;
 }

@@ -133,7 +133,8 @@ int kc_guest_files_pack(struct kc_guest_files *files, const char *path, struct c
 
     if (files->tools) {
         *ret = (struct cc_reader){kc_tools_read, files->tools};
-        return start_tool(files, (const char *[]){"pack", path, "copy", nullptr}, err);
+        /* A guest that ignores the last word still keeps hard links, and names what it leaves out. */
+        return start_tool(files, (const char *[]){"pack", path, "build", "copy", nullptr}, err);
     }
     int rc = inspect_by_shell(files, path, &kind, err);
 

@@ -21,6 +21,7 @@ from ._streams import CHUNK_BYTES, Sink
 
 BLOCK = tarfile.BLOCKSIZE
 NAME_BYTES_MAX = 4096
+OMISSION = b"O"  # the type of an entry
 ENTRY_BYTES = 4096  # what each entry counts towards the limit, so that empty files cannot fill a disk
 DIRECTORY_BYTES_MAX = 256 << 20  # of the paths of new directories, which stay in memory
 WINDOWS_SPECIAL = re.compile(r"[\\:]|[. ]$|^(con|prn|aux|nul|com.|lpt.|conin\$|conout\$) *(\.|$)", re.IGNORECASE)
@@ -268,6 +269,8 @@ class Extractor:
     def _parse(self) -> Generator[int, bytearray]:
         """Yields how many bytes it needs next."""
         long: dict[bytes, str] = {}
+        noted: str | None = None
+        has_free_entry = has_free_note = True  # so that a file of exactly the limit fits
         while any(block := (yield BLOCK)):
             try:
                 info = tarfile.TarInfo.frombuf(bytes(block), "utf-8", "surrogateescape")
@@ -284,17 +287,29 @@ class Extractor:
                 self.keep_last_file()
                 if self._is_file:
                     raise self._malformed("an entry follows its only file")
-            self._count(abs(info.size) + (0 if info.name == "." and not is_extension else ENTRY_BYTES))
+                self._report_noted(noted, info.name)
+                noted = info.name if info.type == OMISSION else None
+            is_free = has_free_entry and info.name == "." and info.type in (tarfile.REGTYPE, tarfile.DIRTYPE)
+            has_free_entry &= not is_free
+            self._count(abs(info.size) + (0 if is_free or (has_free_note and info.type == OMISSION) else ENTRY_BYTES))
+            has_free_note = False
             if is_extension and 0 < info.size <= NAME_BYTES_MAX:
                 long[info.type] = (yield info.size + -info.size % BLOCK).partition(b"\0")[0].decode(errors="surrogateescape")
             elif info.type == tarfile.REGTYPE and info.size >= 0:
                 yield from self._receive(info)
-            elif not info.name.startswith(self._blocked):
+            elif info.type != OMISSION and not info.name.startswith(self._blocked):
                 self._create(info)
         self.keep_last_file()
+        self._report_noted(noted, None)
         self._is_complete = True
         yield tarfile.RECORDSIZE + BLOCK
         raise self._malformed("data follows its end")
+
+    def _report_noted(self, name: str | None, next_name: str | None) -> None:
+        """A guest of 0.7.0 or 0.8.0 writes OMISSION for a socket, pipe or device. Before a file of the same name, it only
+        means that the file has extended attributes, which no copy keeps."""
+        if name is not None and name != next_name:
+            self.omissions.skip(self._target / name, SPECIAL)
 
     def _locate(self, name: str) -> pathlib.Path:
         """Asks the file system about each parent, since it may ignore case and may have had links before. No entry can

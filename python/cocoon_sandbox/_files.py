@@ -132,7 +132,8 @@ class _Operation:
             def sink(data: bytes) -> None:
                 self._note_progress(len(data))
                 extract(data)
-            await self.once("pack", "copy", sink=sink)
+            # A guest that ignores the last word still keeps hard links, and names what it leaves out.
+            await self.once("pack", "build", "copy", sink=sink)
         try:
             await repeating(attempt)
         except FileError as error:

@@ -144,12 +144,13 @@ def files(*names, mode=644):
 
 TOP = {"t": "755/"}
 ODD_NAMES = ["db-12:30.sql", "[id].tsx", "a*", "-C", "back\\slash", "two\nlines", "é \udcff", "._resource", "n" * 255]
+MARK = "python3 -IS -c 'import os, sys; os.setxattr(sys.argv[1], \"user.note\", bytes(1))'"
 ROWS = [
     Row("a file", "echo key > s; chmod 600 s", {"t": "600 key"}),
     Row("a file over a file", "echo new > s; chmod 755 s", {"t": "750 new"}, "echo old > t; chmod 640 t", needs="tools"),
     Row("a file over a link", "echo new > s", {"t": "-> real", "real": "644 new"}, "echo old > real; ln -s real t", needs="tools"),
     Row("hard links", "mkdir -p s/deps; echo program > s/app; ln s/app s/deps/app-1; ln s/app s/z",
-        {**TOP, "t/app": "644 program", "t/deps": "755/", "t/deps/app-1": "= t/app", "t/z": "= t/app"}, needs="present or tar"),
+        {**TOP, "t/app": "644 program", "t/deps": "755/", "t/deps/app-1": "= t/app", "t/z": "= t/app"}),
     Row("hard links over files", "mkdir s; echo new > s/a; ln s/a s/b", {**TOP, "t/a": "644 new", "t/b": "= t/a"},
         "mkdir t; echo old | tee t/a > t/b", needs="present or tar"),
     Row("a hard link over a private file", "mkdir s; echo new > s/a; ln s/a s/b", {**TOP, "t/a": "644 new", "t/b": "600 new"},
@@ -176,7 +177,10 @@ ROWS = [
         {**TOP, **files("app"), "t/run": "-> ../out", "out": "755/", "out/f": "644 own", "out/r": "644 run/r"},
         "mkdir t out; echo own > out/f; ln -s ../out/f t/app; ln -s ../out t/run",
         down={"result": {**TOP, **files("app", "run/r"), "t/run": "755/", "out": "755/", "out/f": "644 own"}}),
-    Row("a pipe", "mkdir s; mkfifo s/pipe; echo z > s/z", {**TOP, **files("z")}, named=("/pipe",), needs="present or tar"),
+    Row("a pipe", "mkdir s; mkfifo s/pipe; echo z > s/z", {**TOP, **files("z")}, named=("/pipe",)),
+    Row("only pipes", f"mkdir s; mkfifo s/a s/{'n' * 200}", TOP, named=("/a ", "n" * 200)),
+    Row("extended attributes", f"mkdir s; : > s/empty; echo a > s/a; {MARK} s/a; {MARK} s/empty", {**TOP, **files("a"), "t/empty": "644 "}),
+    Row("a file with extended attributes", f"echo a > s; {MARK} s", {"t": "644 a"}),
     Row("odd names", 'mkdir s; for name; do printf x > "s/$name"; done', {**TOP, **{f"t/{name}": "644 x" for name in ODD_NAMES}}),
     Row("a path with detours", "mkdir -p s/e s/deps; echo a > s/deps/a", {**TOP, **files("a")}, path="s//e/../deps"),
     Row("a source behind a link", "mkdir run-3; echo a > run-3/a; ln -s run-3 s", {**TOP, **files("a")}, path="s/", down={"path": "s"}),
@@ -242,9 +246,6 @@ def guests_of_the_last_release(case):
         with_program(user, plain, old.read_bytes())
         box = attach(plain.name, sessions=True, **user.access)
         check_table(user, box, [by_plugin, by_client], {"tools"})
-        for copy in (by_plugin, by_client):
-            check_row(user, box, copy, False, Row("hard links", "mkdir s; echo a > s/a; ln s/a s/b", {**TOP, "t/a": "644 a", "t/b": "644 a"}))
-            check_row(user, box, copy, True, next(row for row in ROWS if row.title == "hard links"))
 
 
 def destinations(user, box):

@@ -14,7 +14,7 @@
 #include "files/write.h"
 #include "system/io.h"
 
-enum { NAME, PATH, SIZE, MODE, MANNER, DESTINATION = SIZE, DEPTH = SIZE, PURPOSE = SIZE };
+enum { NAME, PATH, SIZE, MODE, MANNER, DESTINATION = SIZE, DEPTH = SIZE, PURPOSE = SIZE, USE = MODE };
 
 static bool read_file(char *const *argv) {
     int fd CG_AUTO_CLOSE = open(argv[PATH], O_RDONLY | O_NOCTTY | O_CLOEXEC);
@@ -78,11 +78,9 @@ static bool remove_tree(char *const *argv) {
 }
 
 static bool pack(char *const *argv) {
-    const char *word = argv[PURPOSE] ? argv[PURPOSE] : "";
-
-    if (cg_equal(word, "build"))
-        return cg_tree_pack(argv[PATH], ".", CG_PACK_BUILD);
-    return cg_tree_pack(argv[PATH], ".", cg_equal(word, "copy") ? CG_PACK_COPY : CG_PACK_PLAIN);
+    if (!argv[PURPOSE] || !cg_equal(argv[PURPOSE], "build"))
+        return cg_tree_pack(argv[PATH], ".", CG_PACK_PLAIN);
+    return cg_tree_pack(argv[PATH], ".", argv[USE] && cg_equal(argv[USE], "copy") ? CG_PACK_COPY : CG_PACK_BUILD);
 }
 
 static bool make_directory(char *const *argv) {

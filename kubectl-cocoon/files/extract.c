@@ -34,6 +34,8 @@ struct extractor {
     struct kc_link_guard guard;
     struct kc_name_set written; /* only these files can get further names, so that none of the user's own does */
     size_t name_bytes;
+    struct cc_strlist late_links; /* the path and then the target of each */
+    struct cc_arena arena;
     char *pending; /* the path of a complete draft, which the next entry may withdraw */
     char *blocked; /* the last directory that has failed, with a final slash */
     char *noted;   /* the name in the archive of the last entry, if that has the type TYPE_OMISSION */
@@ -178,6 +180,29 @@ static int make_symlink(struct extractor *extractor, const char *path, const cha
     return kc_local_tree_make_symlink(extractor->tree, path, target) ? 0 : fail(extractor, path, err);
 }
 
+/* A target such as s/../x is safe only if s is a directory, which may come later in the archive. */
+static int add_symlink(struct extractor *extractor, const char *path, const char *target, struct cc_err *err) {
+    const char *rest = target;
+
+    while (cc_text_starts_with(rest, "../"))
+        rest += strlen("../");
+    if (!strstr(rest, "/.."))
+        return make_symlink(extractor, path, target, err);
+    extractor->name_bytes += strlen(target);
+    cc_strlist_add(&extractor->late_links, &extractor->arena, path);
+    cc_strlist_add(&extractor->late_links, &extractor->arena, target);
+    return 0;
+}
+
+static int make_late_links(struct extractor *extractor, struct cc_err *err) {
+    const struct cc_strlist *links = &extractor->late_links;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < links->count; i += 2)
+        rc = make_symlink(extractor, links->items[i], links->items[i + 1], err);
+    return rc;
+}
+
 static int make_hard_link(struct extractor *extractor, const char *path, const char *first_name, mode_t mode,
                           struct cc_err *err) {
     char *first cc_cleanup(cc_free_p) = path_of(extractor, first_name);
@@ -206,7 +231,7 @@ CC_YIELDS static int create(struct extractor *extractor, struct archive_entry *e
     case AE_IFDIR:
         return make_directory(extractor, path, mode | (archive_entry_perm(entry) & S_ISVTX), err);
     case AE_IFLNK:
-        return make_symlink(extractor, path, cc_text_or(archive_entry_symlink(entry), ""), err);
+        return add_symlink(extractor, path, cc_text_or(archive_entry_symlink(entry), ""), err);
     case AE_IFIFO:
     case AE_IFCHR:
     case AE_IFBLK:
@@ -295,7 +320,9 @@ CC_YIELDS static int extract_all(struct extractor *extractor, struct cc_err *err
         return read_failure(extractor, err);
     extractor->extraction->has_ended = true;
     report_noted(extractor, nullptr);
-    return extractor->place ? install_pending(extractor, err) : refuse("it is empty", "", err);
+    int rc = extractor->place ? install_pending(extractor, err) : refuse("it is empty", "", err);
+
+    return rc != 0 ? rc : make_late_links(extractor, err);
 }
 
 int kc_extract(struct kc_extraction *extraction, const struct cc_reader *archive, struct cc_err *err) {
@@ -311,6 +338,7 @@ int kc_extract(struct kc_extraction *extraction, const struct cc_reader *archive
     kc_local_tree_close(extractor.tree);
     kc_link_guard_done(&extractor.guard);
     kc_name_set_done(&extractor.written);
+    cc_arena_done(&extractor.arena);
     archive_read_free(extractor.archive);
     free(extractor.chunk);
     free(extractor.top_name);

@@ -30,12 +30,12 @@ static bool go_up(char *path) {
     return slash != nullptr;
 }
 
-/* Finds the target, or the first entry on the way that is not a directory. False unless all ".." come first and stay
- * inside the top. */
+/* Finds the target, or the first entry on the way that is not a directory. False unless each ".." stays inside the
+ * top and leaves a real directory. No entry replaces a directory, but anything else can become a link to elsewhere. */
 static bool find_destination(const struct kc_link_guard *guard, const char *link, const char *target,
                              char ret[PATH_MAX]) {
     char *copy cc_cleanup(cc_free_p) = cc_xstrdup(target);
-    bool has_descended = false, has_arrived = false;
+    bool has_arrived = false;
 
     if (!*target || *target == '/' || snprintf(ret, PATH_MAX, "%s", link) >= PATH_MAX || !go_up(ret))
         return false;
@@ -43,12 +43,11 @@ static bool find_destination(const struct kc_link_guard *guard, const char *link
         size_t used = strlen(ret);
 
         if (cc_text_equal(part, "..")) {
-            if (has_descended || !go_up(ret))
+            if (has_arrived || !go_up(ret))
                 return false;
         } else if (*part && !cc_text_equal(part, ".") && !has_arrived) {
             if ((size_t)snprintf(ret + used, PATH_MAX - used, "/%s", part) >= PATH_MAX - used)
                 return false;
-            has_descended = true;
             has_arrived = type_of(guard, ret) != S_IFDIR;
         }
     }

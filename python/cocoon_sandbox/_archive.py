@@ -23,7 +23,7 @@ BLOCK = tarfile.BLOCKSIZE
 NAME_BYTES_MAX = 4096
 OMISSION = b"O"  # the type of an entry
 ENTRY_BYTES = 4096  # what each entry counts towards the limit, so that empty files cannot fill a disk
-DIRECTORY_BYTES_MAX = 256 << 20  # of the paths of new directories, which stay in memory
+PATH_BYTES_MAX = 256 << 20  # of the paths of new directories and late links, which stay in memory
 WINDOWS_SPECIAL = re.compile(r"[\\:]|[. ]$|^(con|prn|aux|nul|com.|lpt.|conin\$|conout\$) *(\.|$)", re.IGNORECASE)
 WINDOWS_JUNCTION = 0xA0000003  # IO_REPARSE_TAG_MOUNT_POINT
 
@@ -150,16 +150,19 @@ class _Links:
         return self._is_confined[hash(start)]
 
     def _destination(self, link: pathlib.Path, target: str) -> pathlib.Path | None:
-        """The target, or the first link on the way. None unless all ".." come first and stay inside the top."""
-        parts = [part for part in target.rstrip("/").split("/") if part not in ("", ".")]
-        ups = parts.count("..")
-        if target.startswith("/") or ups >= len(link.relative_to(self._top).parts) or not all(map(_is_local_name, parts[ups:])):
+        """The target, or the first entry on the way that is not a directory. None unless each ".." stays inside the top
+        and leaves a real directory. No entry replaces a directory, but anything else can become a link to elsewhere."""
+        if target.startswith("/"):
             return None
-        path = link.parents[ups]
-        for part in parts[ups:]:
-            path /= part
-            if _is_link(path) or not os.path.isdir(path):
-                break
+        path, has_arrived = link.parent, False
+        for part in (part for part in target.split("/") if part not in ("", ".")):
+            if part == ".." and not has_arrived and path != self._top:
+                path = path.parent
+            elif not _is_local_name(part):
+                return None
+            elif not has_arrived:
+                path /= part
+                has_arrived = _is_link(path) or not os.path.isdir(path)
         return path
 
     def _explore(self, start: pathlib.Path) -> bool:
@@ -201,7 +204,8 @@ class Extractor:
         self._blocked: tuple[str, ...] = ()  # the name of the last directory if it has failed, with a final slash
         self._written: set[int] = set()  # hashes of names, so that none of the user's own files gets another name
         self._modes: list[tuple[str, int]] = []  # the final ones of directories, which are private until then
-        self._directory_bytes = 0
+        self._late_links: list[tuple[str, str]] = []  # paths and targets
+        self._path_bytes = 0
         self._pending: _Received | None = None
         self._parser = self._parse()
 
@@ -221,8 +225,15 @@ class Extractor:
             del self._received[:self._wanted]
             self._wanted = self._parser.send(chunk)
 
-    def keep_last_file(self) -> None:
+    def keep_rest(self) -> None:
         """Call it for an archive that has no end because the guest has reported a failure."""
+        self._keep_last_file()
+        for path, target in self._late_links:
+            with self.omissions.of(path):
+                self._make_symlink(pathlib.Path(path), target)
+        self._late_links.clear()
+
+    def _keep_last_file(self) -> None:
         received, self._pending = self._pending, None
         if received:
             with self.omissions.of(received.path):
@@ -250,6 +261,7 @@ class Extractor:
 
     def _stop(self) -> None:
         self._parser.close()
+        self._late_links.clear()
         self._discard_last_file()
 
     def _discard_last_file(self) -> None:
@@ -284,7 +296,7 @@ class Extractor:
                     self._used += self._pending.info.size  # it still counts, or a guest could send files without end
                     self._discard_last_file()
                     continue
-                self.keep_last_file()
+                self._keep_last_file()
                 if self._is_file:
                     raise self._malformed("an entry follows its only file")
                 self._report_noted(noted, info.name)
@@ -299,7 +311,7 @@ class Extractor:
                 yield from self._receive(info)
             elif info.type != OMISSION and not info.name.startswith(self._blocked):
                 self._create(info)
-        self.keep_last_file()
+        self.keep_rest()
         self._report_noted(noted, None)
         self._is_complete = True
         yield tarfile.RECORDSIZE + BLOCK
@@ -347,6 +359,10 @@ class Extractor:
                 self._blocked = ()
         elif info.isdev():
             self.omissions.skip(path, SPECIAL)
+        elif info.issym() and "/.." in re.sub(r"^(\.\./)+", "", info.linkname):
+            # A target such as s/../x is safe only if s is a directory, which may come later in the archive.
+            self._count_paths(str(path), info.linkname)
+            self._late_links.append((str(path), info.linkname))
         elif info.issym():
             with self.omissions.of(path):
                 self._make_symlink(path, info.linkname)
@@ -370,9 +386,12 @@ class Extractor:
             # With 0o700, a directory on Windows would not inherit the rights of its parent.
             path.mkdir(0o777 if os.name == "nt" else 0o700)
         self._modes.append((str(path), mode))
-        self._directory_bytes += len(str(path))
-        if self._directory_bytes > DIRECTORY_BYTES_MAX:
-            raise OutputTooLarge(f"{self._what}: the paths of the directories exceed {DIRECTORY_BYTES_MAX} bytes; "
+        self._count_paths(str(path))
+
+    def _count_paths(self, *paths: str) -> None:
+        self._path_bytes += sum(map(len, paths))
+        if self._path_bytes > PATH_BYTES_MAX:
+            raise OutputTooLarge(f"{self._what}: the paths of the directories and links exceed {PATH_BYTES_MAX} bytes; "
                                  "download it in parts")
 
     def _make_symlink(self, path: pathlib.Path, target: str) -> None:

@@ -137,7 +137,7 @@ class _Operation:
         try:
             await repeating(attempt)
         except FileError as error:
-            extractor.keep_last_file()
+            extractor.keep_rest()
             extractor.omissions.add_to(error)
             raise
         extractor.finish()

@@ -83,6 +83,17 @@ static int set_timeout(struct kc_arguments *arguments, const char *value, struct
 }
 
 /* kubectl reads a bare number as seconds here, and only here. */
+static int set_limit(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const char *text = kc_size_quantity(value, &arena);
+    struct cc_quantity quantity;
+
+    if (!text || cc_quantity_parse(text, &quantity, nullptr) != 0)
+        return cc_err_set(err, CC_INVALID, "--limit=%s: expected a size of at least 1Mi, such as 20Gi", value);
+    arguments->session.limit_bytes = cc_quantity_units(&quantity);
+    return 0;
+}
+
 static int set_request_timeout(struct kc_arguments *arguments, const char *value, struct cc_err *err) {
     int64_t seconds;
 
@@ -210,6 +221,7 @@ struct scope {
 static const struct scope of_create = {KC_ONLY(KC_CREATE), "create"};
 static const struct scope of_new_sets = {KC_ONLY(KC_CREATE) | KC_ONLY(KC_FORK), "create and fork"};
 static const struct scope of_exec = {KC_ONLY(KC_EXEC) | KC_ONLY(KC_SHELL), "exec and shell"};
+static const struct scope of_copy = {KC_ONLY(KC_CP), "cp"};
 static const struct scope of_port_forward = {KC_ONLY(KC_PORT_FORWARD), "port-forward"};
 static const struct scope of_logs = {KC_ONLY(KC_LOGS), "logs"};
 
@@ -238,6 +250,7 @@ static const struct flag flags[] = {
     {"workdir", 'w', .offset = AT(session.workdir), .scope = &of_exec},
     {"user", 'u', .offset = AT(session.user), .scope = &of_exec},
     {"interactive", .is_switch = true, .offset = AT(claim.has_stdin), .scope = &of_exec},
+    {"limit", .set = set_limit, .scope = &of_copy},
     {"address", .offset = AT(session.address), .scope = &of_port_forward},
     {"follow", 'f', .is_switch = true, .offset = AT(session.follows), .scope = &of_logs},
     {"tail", .offset = AT(session.tail), .scope = &of_logs},

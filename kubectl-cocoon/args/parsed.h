@@ -14,6 +14,7 @@
 #define KC_GROUPS_MAX 32
 #define KC_KEY_MANAGED_BY "app.kubernetes.io/managed-by"
 #define KC_DEFAULT_TIMEOUT_MS INT64_C(600000)
+#define KC_DEFAULT_LIMIT_BYTES (INT64_C(4) << 30)
 #define KC_TIMEOUT_MAX_MS (INT64_C(7) * 24 * 3600 * 1000)
 
 enum kc_command {
@@ -107,6 +108,7 @@ struct kc_session_arguments {
     const char *remote, *local_path; /* cp, which has no names; the first is SANDBOX:PATH */
     size_t name_offset;              /* of the name in it, after its TYPE/ */
     bool is_upload;
+    int64_t limit_bytes;    /* of a download; 0 = KC_DEFAULT_LIMIT_BYTES */
     struct kc_values ports; /* port-forward */
     const char *address;
     const char *tail, *since; /* logs; kubectl checks them */

@@ -232,6 +232,7 @@ static const struct {
                "  -u, --user USER          exec, shell: run as this user, or as USER:GROUP, by name or number\n"},
     {ONLY(KC_EXEC), "  -i, --stdin              exec: pass on standard input\n"
                     "  -t, --tty                exec: use a terminal, if standard input is one\n"},
+    {ONLY(KC_CP), "      --limit SIZE         cp: the most that a download may write, such as 20Gi (default 4Gi)\n"},
     {ONLY(KC_PORT_FORWARD),
      "      --address ADDRESSES  port-forward: the local addresses to listen on (default localhost)\n"},
     {ONLY(KC_LOGS),

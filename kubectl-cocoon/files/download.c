@@ -7,7 +7,7 @@
 #include "base/text.h"
 #include "files/extract.h"
 
-int kc_download(struct kc_guest_files *guest, const char *remote_path, const char *local_path,
+int kc_download(struct kc_guest_files *guest, const char *remote_path, const char *local_path, int64_t limit_bytes,
                 struct kc_omissions *omissions, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     char *resolved cc_cleanup(cc_free_p) = realpath(local_path, nullptr);
@@ -22,7 +22,8 @@ int kc_download(struct kc_guest_files *guest, const char *remote_path, const cha
     struct kc_place at = kc_place_at(is_link ? resolved : local_path, &arena);
     struct kc_extraction extraction = {.for_directory = is_directory ? inside : at,
                                        .for_file = is_directory || cc_text_ends_with(local_path, "/") ? inside : at,
-                                       .omissions = omissions};
+                                       .omissions = omissions,
+                                       .limit_bytes = limit_bytes};
     struct cc_reader archive;
     struct cc_err refusal = {0};
     int rc = kc_guest_files_pack(guest, remote_path, &archive, err);
@@ -32,7 +33,7 @@ int kc_download(struct kc_guest_files *guest, const char *remote_path, const cha
     int extracted = kc_extract(&extraction, &archive, &refusal);
 
     /* If the archive is empty or ends early, the guest knows why. */
-    if (extraction.has_ended)
+    if (extraction.has_ended && extracted != CC_LIMIT)
         rc = kc_guest_files_finish(guest, err);
     if (rc == 0 && extracted != 0 && err)
         *err = refusal;

@@ -3,6 +3,7 @@
 #include <archive.h>
 #include <archive_entry.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
@@ -34,6 +35,7 @@ struct extractor {
     struct kc_link_guard guard;
     struct kc_name_set written; /* only these files can get further names, so that none of the user's own does */
     size_t name_bytes;
+    int64_t free_bytes;           /* of the limit */
     struct cc_strlist late_links; /* the path and then the target of each */
     struct cc_arena arena;
     char *pending; /* the path of a complete draft, which the next entry may withdraw */
@@ -111,6 +113,11 @@ static int fail(const struct extractor *extractor, const char *path, struct cc_e
     omit(extractor, path, cause == EEXIST ? "a socket, pipe or device is in its place" : strerror(cause));
     return cause == ENOSPC || cause == EDQUOT ? cc_err_set(err, CC_IO, "the copy has stopped, because the disk is full")
                                               : 0;
+}
+
+static int exceed_limit(const struct extractor *extractor, struct cc_err *err) {
+    return cc_err_set(err, CC_LIMIT, "the files exceed the limit of %" PRId64 " bytes; pass a larger --limit",
+                      extractor->extraction->limit_bytes);
 }
 
 /* Without the ./ at its start and the slash at its end. "" for ".". The caller frees it. */
@@ -209,7 +216,9 @@ static int make_hard_link(struct extractor *extractor, const char *path, const c
 
     if (!first || !kc_name_set_has(&extractor->written, first))
         return omit(extractor, path, "it is a hard link to a file that was not copied");
-    return kc_local_tree_make_hard_link(extractor->tree, path, first, mode) ? 0 : fail(extractor, path, err);
+    if (kc_local_tree_make_hard_link(extractor->tree, path, first, mode, &extractor->free_bytes))
+        return 0;
+    return extractor->free_bytes < 0 ? exceed_limit(extractor, err) : fail(extractor, path, err);
 }
 
 CC_YIELDS static int create(struct extractor *extractor, struct archive_entry *entry, const char *path,
@@ -274,13 +283,29 @@ static void report_noted(struct extractor *extractor, const char *next_name) {
     skip(extractor, path ? path : name, KC_SKIPPED_SPECIAL);
 }
 
-CC_YIELDS static int extract_entry(struct extractor *extractor, struct archive_entry *entry, struct cc_err *err) {
-    const char *name = cc_text_or(archive_entry_pathname(entry), "");
+/* Before anything is written. Extensions of the header count too, so that no archive is endless. */
+static int count_entry(struct extractor *extractor, struct archive_entry *entry, const char *name, struct cc_err *err) {
+    int64_t begin = archive_read_header_position(extractor->archive), bytes = archive_entry_size(entry);
+    int64_t header_bytes = archive_filter_bytes(extractor->archive, 0) - begin;
 
     extractor->name_bytes += strlen(name) + KC_EXTRACT_ENTRY_BYTES;
     if (extractor->name_bytes > KC_EXTRACT_NAME_BYTES_MAX)
         return cc_err_set(err, CC_LIMIT, "the names of the files exceed %zu MiB; copy the directory in parts",
                           KC_EXTRACT_NAME_BYTES_MAX >> 20);
+    if (extractor->place || (begin > 0 && is_omission(extractor)))
+        extractor->free_bytes -= KC_EXTRACT_INODE_BYTES + header_bytes - BLOCK_BYTES;
+    if (bytes < 0 || bytes > extractor->free_bytes)
+        return exceed_limit(extractor, err);
+    extractor->free_bytes -= bytes;
+    return 0;
+}
+
+CC_YIELDS static int extract_entry(struct extractor *extractor, struct archive_entry *entry, struct cc_err *err) {
+    const char *name = cc_text_or(archive_entry_pathname(entry), "");
+    int rc = count_entry(extractor, entry, name, err);
+
+    if (rc != 0)
+        return rc;
     report_noted(extractor, name);
     if (is_omission(extractor)) {
         extractor->noted = cc_xstrdup(name);
@@ -296,9 +321,7 @@ CC_YIELDS static int extract_entry(struct extractor *extractor, struct archive_e
         kc_local_tree_discard_file(extractor->tree);
         return omit(extractor, withdrawn, "the guest could not read all of it");
     }
-    int rc = install_pending(extractor, err);
-
-    if (rc != 0)
+    if ((rc = install_pending(extractor, err)) != 0)
         return rc;
     if (!path || extractor->place == &extractor->extraction->for_file)
         return refuse("a name could lead outside the target", name, err);
@@ -326,8 +349,11 @@ CC_YIELDS static int extract_all(struct extractor *extractor, struct cc_err *err
 }
 
 int kc_extract(struct kc_extraction *extraction, const struct cc_reader *archive, struct cc_err *err) {
-    struct extractor extractor = {
-        .extraction = extraction, .reader = archive, .archive = archive_read_new(), .chunk = cc_xmalloc(CHUNK_BYTES)};
+    struct extractor extractor = {.extraction = extraction,
+                                  .reader = archive,
+                                  .free_bytes = extraction->limit_bytes,
+                                  .archive = archive_read_new(),
+                                  .chunk = cc_xmalloc(CHUNK_BYTES)};
 
     cc_assert(extractor.archive);
     archive_read_support_format_tar(extractor.archive);

@@ -11,11 +11,14 @@
 /* Bounds the memory. Each entry counts with its name and KC_EXTRACT_ENTRY_BYTES. */
 #define KC_EXTRACT_NAME_BYTES_MAX ((size_t)1 << 30)
 #define KC_EXTRACT_ENTRY_BYTES 64
+/* What each entry below the first counts towards the limit, so that empty files cannot fill a disk. */
+#define KC_EXTRACT_INODE_BYTES 4096
 
 struct kc_extraction {
     struct kc_place for_file, for_directory; /* missing directories before it are created */
     struct kc_omissions *omissions;
-    bool has_ended; /* a result: the end of the archive or of the reader was reached */
+    int64_t limit_bytes; /* of all entries, and of the copies that stand in for hard links */
+    bool has_ended;      /* a result: the end of the archive or of the reader was reached */
 };
 
 /* Continues after an entry that it cannot create, and tells `omissions`. Complete files stay after an error, and an

@@ -23,17 +23,18 @@ static const char INSPECT[] = "while IFS= read -r p; do p=$(printf '%b.' \"$p\")
 struct kc_guest_files {
     struct kc_app *app;
     const char *pod;
+    struct kc_watchdog *watchdog;
     struct cc_buf messages; /* of the present transfer */
     struct kc_tools *tools; /* NULL = the rest is used */
     struct kc_pipe *tar, *shell;
     const char *tar_words[TAR_WORDS_MAX];
 };
 
-int kc_guest_files_open(struct kc_app *app, const char *pod, const char *set_uid, struct kc_guest_files **ret,
-                        struct cc_err *err) {
+int kc_guest_files_open(struct kc_app *app, const char *pod, const char *set_uid, struct kc_watchdog *watchdog,
+                        struct kc_guest_files **ret, struct cc_err *err) {
     struct kc_guest_files *files = cc_xmalloc(sizeof *files);
 
-    *files = (struct kc_guest_files){.app = app, .pod = pod};
+    *files = (struct kc_guest_files){.app = app, .pod = pod, .watchdog = watchdog};
     cc_buf_init(&files->messages, KC_GUEST_MESSAGE_BYTES_MAX);
     int rc = kc_tools_open(app, pod, set_uid, &files->messages, &files->tools, err);
 
@@ -127,12 +128,32 @@ int kc_guest_files_inspect(struct kc_guest_files *files, const char *path, enum 
     return files->tools ? inspect_by_tool(files, path, ret, err) : inspect_by_shell(files, path, ret, err);
 }
 
+CC_YIELDS static int read_transfer(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err) {
+    struct kc_guest_files *files = ctx;
+    int rc = files->tools ? kc_tools_read(files->tools, bytes, capacity, ret_count, err)
+                          : kc_pipe_read(files->tar, bytes, capacity, ret_count, err);
+
+    if (rc == 0)
+        kc_watchdog_note(files->watchdog, *ret_count);
+    return rc;
+}
+
+CC_YIELDS static int write_transfer(void *ctx, const void *bytes, size_t count, struct cc_err *err) {
+    struct kc_guest_files *files = ctx;
+    int rc =
+        files->tools ? kc_tools_write(files->tools, bytes, count, err) : kc_pipe_write(files->tar, bytes, count, err);
+
+    if (rc == 0)
+        kc_watchdog_note(files->watchdog, count);
+    return rc;
+}
+
 int kc_guest_files_pack(struct kc_guest_files *files, const char *path, struct cc_reader *ret, struct cc_err *err) {
     struct cc_arena *arena = &files->app->arena;
     enum kc_guest_kind kind = KC_GUEST_UNKNOWN;
 
+    *ret = (struct cc_reader){read_transfer, files};
     if (files->tools) {
-        *ret = (struct cc_reader){kc_tools_read, files->tools};
         /* A guest that ignores the last word still keeps hard links, and names what it leaves out. */
         return start_tool(files, (const char *[]){"pack", path, "build", "copy", nullptr}, err);
     }
@@ -145,18 +166,15 @@ int kc_guest_files_pack(struct kc_guest_files *files, const char *path, struct c
     else
         start_tar(files, kind == KC_GUEST_FILE ? "-chf" : "-cf", dirname(cc_arena_strdup(arena, path)),
                   cc_arena_printf(arena, "./%s", basename(cc_arena_strdup(arena, path))));
-    *ret = (struct cc_reader){kc_pipe_read, files->tar};
     return 0;
 }
 
 int kc_guest_files_unpack(struct kc_guest_files *files, const char *directory, struct cc_writer *ret,
                           struct cc_err *err) {
-    if (files->tools) {
-        *ret = (struct cc_writer){kc_tools_write, files->tools};
+    *ret = (struct cc_writer){write_transfer, files};
+    if (files->tools)
         return start_tool(files, (const char *[]){"unpack", directory, nullptr}, err);
-    }
     start_tar(files, "-xpmf", directory, nullptr);
-    *ret = (struct cc_writer){kc_pipe_write, files->tar};
     return 0;
 }
 
@@ -165,7 +183,7 @@ int kc_guest_files_write(struct kc_guest_files *files, const char *path, int64_t
     char *size cc_cleanup(cc_free_p) = cc_xasprintf("%" PRId64, bytes);
     char *bits cc_cleanup(cc_free_p) = cc_xasprintf("%u", mode);
 
-    *ret = (struct cc_writer){kc_tools_write, files->tools};
+    *ret = (struct cc_writer){write_transfer, files};
     return start_tool(files, (const char *[]){"write", path, size, bits, "copy", nullptr}, err);
 }
 

@@ -7,14 +7,16 @@
 
 #include "aio/io.h"
 #include "cluster/context.h"
+#include "files/watchdog.h"
 
 #define KC_GUEST_MESSAGE_BYTES_MAX ((size_t)4 << 20) /* of one transfer; the rest is dropped */
 
 struct kc_guest_files;
 
-/* pod, set_uid: borrowed until kc_guest_files_free. */
+/* pod, set_uid, watchdog: borrowed until kc_guest_files_free. The watchdog is told of all that is read and written. */
 CC_YIELDS CC_MUST_USE int kc_guest_files_open(struct kc_app *app, const char *pod, const char *set_uid,
-                                              struct kc_guest_files **ret, struct cc_err *err);
+                                              struct kc_watchdog *watchdog, struct kc_guest_files **ret,
+                                              struct cc_err *err);
 /* Stops an unfinished transfer. NULL is fine. */
 CC_YIELDS void kc_guest_files_free(struct kc_guest_files *files);
 bool kc_guest_files_has_tools(const struct kc_guest_files *files);

@@ -311,7 +311,8 @@ static bool rename_link(const struct kc_local_tree *tree) {
     return fail(cause);
 }
 
-bool kc_local_tree_make_hard_link(struct kc_local_tree *tree, const char *path, const char *first, mode_t mode) {
+bool kc_local_tree_make_hard_link(struct kc_local_tree *tree, const char *path, const char *first, mode_t mode,
+                                  int64_t *free_bytes) {
     int directory cc_cleanup(cc_fd_close_p) = open_parent(tree, first);
     struct stat file, old;
 
@@ -328,6 +329,8 @@ bool kc_local_tree_make_hard_link(struct kc_local_tree *tree, const char *path, 
     if ((is_alike || !S_ISREG(old.st_mode)) &&
         linkat(directory, last_name(first), tree->parent, tree->draft_name, 0) == 0 && rename_link(tree))
         return true;
+    if ((*free_bytes -= file.st_size) < 0)
+        return fail(EFBIG);
     int from cc_cleanup(cc_fd_close_p) = openat(directory, last_name(first), O_RDONLY | FILE_FLAGS);
 
     if (from >= 0 && kc_local_tree_begin_file(tree, path, mode) && copy_content(from, tree->draft))

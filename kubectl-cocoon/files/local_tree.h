@@ -4,6 +4,7 @@
 #ifndef KC_FILES_LOCAL_TREE_H
 #define KC_FILES_LOCAL_TREE_H
 
+#include <stdint.h>
 #include <sys/types.h>
 
 struct kc_local_tree;
@@ -29,8 +30,10 @@ bool kc_local_tree_append(struct kc_local_tree *tree, const void *bytes, size_t 
 bool kc_local_tree_install_file(struct kc_local_tree *tree);
 void kc_local_tree_discard_file(struct kc_local_tree *tree);
 
-/* If an existing file would lose its mode or owner, or the file system refuses the link, `path` gets a copy. */
-bool kc_local_tree_make_hard_link(struct kc_local_tree *tree, const char *path, const char *first, mode_t mode);
+/* If an existing file would lose its mode or owner, or the file system refuses the link, `path` gets a copy. Its
+ * size is first subtracted from *free_bytes, and the call fails if that becomes negative. */
+bool kc_local_tree_make_hard_link(struct kc_local_tree *tree, const char *path, const char *first, mode_t mode,
+                                  int64_t *free_bytes);
 bool kc_local_tree_has_symlink(struct kc_local_tree *tree, const char *path, const char *target);
 bool kc_local_tree_make_symlink(struct kc_local_tree *tree, const char *path, const char *target);
 

@@ -131,7 +131,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
     int own = open("t/own", O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 
     for (int round = 0; round < 2; round++) {
-        struct kc_extraction extraction = {{"t", "own"}, {".", "t"}, &omissions, false};
+        struct kc_extraction extraction = {{"t", "own"}, {".", "t"}, &omissions, 1 << 20, false};
         struct source source = {&archive, 0, fuzz_dice_of(data, size)};
         struct cc_err err = {0};
 

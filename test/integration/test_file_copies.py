@@ -18,9 +18,10 @@ import tempfile
 import time
 import traceback
 
-from client_cases import MIB, PATIENCE, REPO, expect, expect_in, prepare, processes, start, wait, without_notices
+from client_cases import MIB, PATIENCE, REPO, expect, expect_in, prepare, processes, raised, start, wait, without_notices
 from client_tools import Proxy, warnings_about
-from cocoon_sandbox import Error, attach
+from cocoon_sandbox import Error, OutputTooLarge, attach
+from cocoon_sandbox._protocol import HELLO, OPEN, PING, RANGES, frame
 
 from cases import run_suite
 from cluster import Mismatch, enter_namespace
@@ -325,6 +326,74 @@ def cut_connections(user, box):
         wait("a copy continues after a cut", 3 * PATIENCE, survives)
 
 
+def limits_and_full_disks(case):
+    with (user := start(case)).claim() as box:
+        sizes_are_limited(user, box)
+        full_disks(user, box)
+
+
+def sizes_are_limited(user, box):
+    near, far = Side(user), Side(user, box)
+    far.run("truncate -s 4097M huge; truncate -s 1M exact; mkdir empty linked; truncate -s 300K linked/0; "
+            "for n in 1 2 3 4; do ln linked/0 linked/$n; done; cd empty; touch $(seq 257)")
+    # Files of different modes cannot become one, so each gets a copy.
+    near.run("mkdir private; cd private; for n in 0 1 2 3 4; do echo old > $n; chmod 60$n $n; done")
+    remote = f"{box.name}:{far.path}"
+    for source, target, flags, limit in (("huge", "huge", [], 4 << 30), ("empty", "empty", ["--limit=1Mi"], MIB), ("linked/.", "private", ["--limit", "1MB"], MIB)):
+        succeeds, messages = cp(user, *flags, f"{remote}/{source}", f"{near.path}/{target}")
+        expect(f"the copy of {source}", (succeeds, messages.splitlines()[-1].endswith(f"limit of {limit} bytes; pass a larger --limit")), (False, True))
+    expect("what was written", (sorted(os.listdir(near.path)), sum(text.endswith(" old") for text in near.describe("private").values())), (["empty", "private"], 2))
+    raised(OutputTooLarge, "limit", box.download, f"{far.path}/linked", f"{near.path}/private", limit=MIB)
+    box.download(f"{far.path}/exact", f"{near.path}/exact", limit=MIB)
+    for source, target, limit in (("exact", "exact", "1Mi"), ("linked", "linked", "1Mi"), ("linked/.", "private", "2Mi")):
+        expect(f"the copy of {source}", cp(user, f"--limit={limit}", "--timeout=5m", f"{remote}/{source}", f"{near.path}/{target}"), (True, ""))
+    expect_in("a size without a unit", "such as 20Gi", user.run("kubectl-cocoon", "cp", "--limit=20", f"{remote}/exact", near.path)[2])
+
+
+def full_disks(user, box):
+    """The disk has 1 MiB. A mount point is written in place, after its draft, and there is space for only one of them."""
+    near, far = Side(user), Side(user, box)
+    far.run("head -c 2M /dev/urandom > large; head -c 600K /dev/urandom > medium; echo new > small")
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1M", "tmpfs", near.path], check=True)
+    try:
+        near.run("head -c 50K /dev/urandom | tee file > behind; touch mounted; mount --bind behind mounted")
+        before = near.describe()
+        for copy in (by_plugin, by_client):
+            for source, target in (("large", "file"), ("medium", "mounted")):
+                succeeds, messages = copy(user, box, False, f"{far.path}/{source}", f"{near.path}/{target}", False)
+                expect(f"the result of {copy.__name__} for {target}, after {messages!r}",
+                       (succeeds, "No space left" in messages, f"/{target}" in messages, near.describe()), (False, True, True, before))
+        for copy in (by_plugin, by_client):
+            near.run("echo older content > behind")
+            expect("a file that fits", (copy(user, box, False, f"{far.path}/small", f"{near.path}/mounted", False), near.run("cat behind")), ((True, ""), "new\n"))
+    finally:
+        subprocess.run(["umount", "--recursive", near.path], check=True)
+
+
+def stalled_copies(case):
+    """Root in the guest replaces cocoon-guest with a script, which keeps the session busy for half a minute."""
+    archive = tarfile.TarInfo(".").tobuf(tarfile.GNU_FORMAT) + bytes(1024)
+    with (user := start(case)).claim(sessions=False) as box:
+        near = Side(user)
+        box.write("/hello", frame(HELLO, 0, 1))
+        with_program(user, box, "#!/bin/sh\nprintf +; cat /hello; grep -qz call=; cat /first\n"
+                                "for n in $(seq 300); do head -c $(cat /step) || exit; sleep 0.1; done < /further")
+        # The type 1 is standard output.
+        opened, large = frame(OPEN, 1, 7, bytes(RANGES.size)), tarfile.TarInfo(".")
+        large.size = 100 * MIB
+        for title, first, further, words in (
+                ("pings", b"", lambda _: frame(PING, 0, 0), (f"{box.name}:/s", f"{near.path}/t")),
+                ("pings in an upload", b"", lambda _: frame(PING, 0, 0), (__file__, f"{box.name}:/t")),
+                ("a trickle", large.tobuf(tarfile.GNU_FORMAT), lambda n: frame(1, 1, 512 + n, b"x"), (f"{box.name}:/s", f"{near.path}/t")),
+                ("output after the end", archive, lambda n: frame(1, 1, len(archive) + n * 65536, bytes(65536)), (f"{box.name}:/s", f"{near.path}/end"))):
+            box.write("/first", opened + frame(1, 1, 0, first))
+            box.write("/further", b"".join(map(further, range(300))))
+            box.write("/step", str(len(further(0))))
+            succeeds, messages = cp(user, "--timeout=2s", *words)
+            expect(f"the result for {title}, after {messages!r}", (succeeds, "less than 1 MiB in 2 s" in messages), (False, True))
+        expect("what is left", near.describe(), {"end": "644 "})
+
+
 def plugin_and_faults(case):
     with (user := start(case)).claim() as box:
         bystander = box.start(["sleep", "999"])
@@ -431,5 +500,6 @@ def real_projects(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([table, guests_without_tools, guests_of_the_last_release, plugin_and_faults, random_trees, real_projects],
+    sys.exit(run_suite([table, guests_without_tools, guests_of_the_last_release, limits_and_full_disks, stalled_copies, plugin_and_faults,
+                        random_trees, real_projects],
                        prepare=prepare, cluster_class=TenantCluster, on_request=[real_projects]))

@@ -257,10 +257,12 @@ SUITES = [
     Suite("streams", f'{WITH_CLIENT} test/integration/test_streams.py "$@"', CAMPAIGN, 150,
           f"{PLUGIN}cluster/ {PLUGIN}commands/port_forward {LIB}kube/channels {LIB}http/client_upgrade {KUBELET} {CLIENT}_forward {CLIENT}_session",
           (*CLUSTER, CLIENTS), "namespaces",
-          samples=release(40, "lost_output_is_a_failure any_variable terminals crash_of_the_agent forward_outlives_failures on_a_released_node")),
+          samples=ci(60, "lost_output_is_a_failure cuts_give_no_false_success")
+          + release(30, "any_variable terminals crash_of_the_agent forward_outlives_failures on_a_released_node")),
     Suite("file-copies", f'{WITH_CLIENT} test/integration/test_file_copies.py "$@"', CAMPAIGN, 120,
           f"{PLUGIN}files/ {PLUGIN}commands/copy {GUEST}files/ {CLIENT}_archive {CLIENT}_packer {CLIENT}_files", (*CLUSTER, CLIENTS), "namespaces",
-          samples=ci(20, "table") + release(30, "guests_without_tools plugin_and_faults random_trees")),
+          samples=ci(50, "table limits_and_full_disks stalled_copies")
+          + release(40, "guests_without_tools guests_of_the_last_release plugin_and_faults random_trees")),
     Suite("client-faults", f'{WITH_CLIENT} test/integration/client_faults.py "$@"', RELEASE, 240, CLIENT, (*VMS, CLIENTS), "namespaces"),
     integration("edits", RELEASE, 120, f"{OP}pods/ {OP}plan/ {VK}provider/ops/source_access",
                 samples=ci(60, "host_crash pod_metadata network")),
@@ -484,6 +486,10 @@ PROMISES = {
         "Snapshots can be encrypted": "encryption:every_tag_is_encrypted encryption:rights_to_keys",
         "Quotas on limits bound a tenant's guests": "guest-sizes:quota",
         "A tenant can be erased": "deleted-namespaces:erased",
+    },
+    "docs/reference/kubectl-cocoon.md": {
+        "`exec` fails if its connection or output is lost": "streams:lost_output_is_a_failure streams:cuts_give_no_false_success",
+        "`cp` fails if anything is missing": "file-copies:table streams:cuts_give_no_false_success",
     },
     "README.md": {
         "Ordinary container images boot as VMs": "real-vm:resumes_from_the_registry_alone up-first",

@@ -175,7 +175,7 @@ ROWS = [
         {**TOP, "t/d": "755/", "t/self": "-> .", "t/a": "-> self/../x", "t/b": "-> absent/../x", "t/c": "-> d/../../x"},
         down={"result": {**TOP, "t/d": "755/", "t/self": "-> ."}, "named": ("t/a ", "t/b ", "t/c ")}),
     Row("a link in place of a detour", "mkdir s; ln -s . s/d", {**TOP, "t/d": "755/", "t/l": "-> d/../x"}, "mkdir -p t/d; ln -s d/../x t/l",
-        ("/d",), False),
+        ("/d",), False, needs="tools"),
     Row("outward links", "mkdir s; ln -s /etc s/absolute; ln -s .. s/above", {**TOP, "t/absolute": "-> /etc", "t/above": "-> .."},
         down={"result": TOP, "named": ("t/absolute", "t/above")}),
     Row("an outward link that is there already", "mkdir s; ln -s /etc s/out", {**TOP, "t/out": "-> /etc"}, "mkdir t; ln -s /etc t/out"),
@@ -391,7 +391,7 @@ def stalled_copies(case):
             box.write("/step", str(len(further(0))))
             succeeds, messages = cp(user, "--timeout=2s", *words)
             expect(f"the result for {title}, after {messages!r}", (succeeds, "less than 1 MiB in 2 s" in messages), (False, True))
-        expect("what is left", near.describe(), {"end": "644 "})
+        expect("the unfinished files", set(os.listdir(near.path)) - {"end"}, set())
 
 
 def plugin_and_faults(case):

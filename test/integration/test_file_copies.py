@@ -1,6 +1,7 @@
 """`kubectl cocoon cp`, upload() and download(), on process guests. One table and one property test serve both clients in
 both directions. Neither side may override permissions. SEED chooses the random trees."""
 import ast
+import concurrent.futures
 import contextlib
 import ctypes
 import dataclasses
@@ -329,7 +330,8 @@ def cut_connections(user, box):
 def limits_and_full_disks(case):
     with (user := start(case)).claim() as box:
         sizes_are_limited(user, box)
-        full_disks(user, box)
+        with concurrent.futures.ThreadPoolExecutor(1) as thread:  # its mounts end with it
+            thread.submit(full_disks, user, box).result()
 
 
 def sizes_are_limited(user, box):
@@ -354,20 +356,19 @@ def full_disks(user, box):
     """The disk has 1 MiB. A mount point is written in place, after its draft, and there is space for only one of them."""
     near, far = Side(user), Side(user, box)
     far.run("head -c 2M /dev/urandom > large; head -c 600K /dev/urandom > medium; echo new > small")
+    os.unshare(os.CLONE_NEWNS)
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=1M", "tmpfs", near.path], check=True)
-    try:
-        near.run("head -c 50K /dev/urandom | tee file > behind; touch mounted; mount --bind behind mounted")
-        before = near.describe()
-        for copy in (by_plugin, by_client):
-            for source, target in (("large", "file"), ("medium", "mounted")):
-                succeeds, messages = copy(user, box, False, f"{far.path}/{source}", f"{near.path}/{target}", False)
-                expect(f"the result of {copy.__name__} for {target}, after {messages!r}",
-                       (succeeds, "No space left" in messages, f"/{target}" in messages, near.describe()), (False, True, True, before))
-        for copy in (by_plugin, by_client):
-            near.run("echo older content > behind")
-            expect("a file that fits", (copy(user, box, False, f"{far.path}/small", f"{near.path}/mounted", False), near.run("cat behind")), ((True, ""), "new\n"))
-    finally:
-        subprocess.run(["umount", "--recursive", near.path], check=True)
+    near.run("head -c 50K /dev/urandom | tee file > behind; touch mounted; mount --bind behind mounted")
+    before = near.describe()
+    for copy in (by_plugin, by_client):
+        for source, target in (("large", "file"), ("medium", "mounted")):
+            succeeds, messages = copy(user, box, False, f"{far.path}/{source}", f"{near.path}/{target}", False)
+            expect(f"the result of {copy.__name__} for {target}, after {messages!r}",
+                   (succeeds, "No space left" in messages, f"/{target}" in messages, near.describe()), (False, True, True, before))
+    for copy in (by_plugin, by_client):
+        near.run("echo older content > behind")
+        expect("a file that fits", (copy(user, box, False, f"{far.path}/small", f"{near.path}/mounted", False), near.run("cat behind")), ((True, ""), "new\n"))
 
 
 def stalled_copies(case):

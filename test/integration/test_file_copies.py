@@ -303,7 +303,7 @@ def interrupted_copies(user, box):
         side.run("mkdir t; truncate -s 1T s; echo old > t/s")
     for words, has_begun in (((f"{box.name}:{far.path}/s", f"{near.path}/t"), lambda: len(os.listdir(f"{near.path}/t")) == 2),
                              ((f"{near.path}/s", f"{box.name}:{far.path}/t"), lambda: "/t/#" in far.run("ls -l /proc/*/fd || :"))):
-        process = user.spawn("kubectl-cocoon", "cp", *words)
+        process = user.spawn("kubectl-cocoon", "cp", "--limit=2Ti", *words)
         wait("the copy has begun", PATIENCE, has_begun)
         process.send_signal(signal.SIGINT)
         expect("its exit code", process.wait(PATIENCE), 128 + signal.SIGINT)

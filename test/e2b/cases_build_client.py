@@ -84,7 +84,8 @@ def dockerfiles_are_refused_early(case):
                                           "Dockerfile: ENV: all ENV, USER and WORKDIR exceed 262144 bytes"),
             ('RUN ["\\ud800"]', "an invalid character"), ('CMD ["\\ud800"]', "line 2 of the Dockerfile: CMD"),
             ('CMD ["\\u0000"]', "NUL"), ("EXPOSE http", "not a port"), ("EXPOSE 2-1", "not a port"), ("EXPOSE 65536", "not a port"),
-            (f"LABEL a={'a' * 262144}", "exceed 262144 bytes"), ("STOPSIGNAL", "malformed")):
+            (f"LABEL a={'a' * 262144}", "exceed 262144 bytes"), ("STOPSIGNAL", "malformed"),
+            ("STOPSIGNAL BOGUS", "'BOGUS' is not a signal"), ("STOPSIGNAL 0", "not a signal"), ("STOPSIGNAL RTMIN+16", "not a signal")):
         (folder / "Dockerfile").write_text(f"FROM {IMAGE}\n{lines}\n")
         raised(BuildError, words, cocoon_sandbox.build, folder, **access)
     for text, words in (("", "Dockerfile"), ("FROM scratch", "shell"), ("RUN true", "only ARG"),
@@ -122,9 +123,13 @@ def settings_are_planned(case):
             ('SHELL ["bash", "-c"]\nENTRYPOINT x', {"shell": ["bash", "-c"], "entrypoint": ["bash", "-c", "x"], "cmd": []}),
             ('ARG P="2 3/UDP"\nEXPOSE 1 $P 127.0.0.1:9:4-5 $NONE', {"port": ["1/tcp", "2/tcp", "3/udp", "4-5/tcp"]}),
             ('ARG V=1\nLABEL a="$V=x y" c=', {"label": ["b=kept", "a=1=x y", "c="]}),
-            ("ENV S=SIGQUIT\nSTOPSIGNAL $S", {"stopsignal": ["SIGQUIT"]})):
+            ("ENV S=SIGQUIT\nSTOPSIGNAL $S", {"stopsignal": ["SIGQUIT"]}),
+            *((f"STOPSIGNAL {name}", {"stopsignal": [name]}) for name in ("9", "winch", "SIGRTMIN+3"))):
         recipe = Recipe(f"FROM a AS first\n{lines}", {}, Context(folder, folder / "Dockerfile"), {"a": Image(settings=base)})
         expect(lines, recipe.stages[-1].settings, base | changed)
+    of_the_image = "FROM a\nSTOPSIGNAL $S", {}, Context(folder, folder / "Dockerfile")
+    expect("a signal that only the image knows", Recipe(*of_the_image, {}).stages[-1].settings.get("stopsignal", []), [])
+    raised(BuildError, "'' is not a signal", Recipe, *of_the_image, {"a": Image()})
     expect("the ranges in an export", sorted(image_settings(b"port=1/tcp\0port=3-5/tcp\0port=2-4/tcp\0port=4-5/udp\0", {})["ExposedPorts"]),
            ["1/tcp", "2/tcp", "3/tcp", "4/tcp", "4/udp", "5/tcp", "5/udp"])
 

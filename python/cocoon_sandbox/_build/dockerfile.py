@@ -191,7 +191,8 @@ class Recipe:
             case "LABEL", [_, _, _, *_]:
                 settings.add_labels(stage, self._pairs(stage, words))
             case "STOPSIGNAL", [signal]:
-                settings.replace(stage, stopsignal=[self._expand(stage, signal)])
+                if "$" not in signal or stage.image in self._images:
+                    settings.set_stop_signal(stage, self._expand(stage, signal))
             case "RUN", [_, *_]:
                 return stage.steps.append(self._run(stage, instruction, flags, title))
             case "ENV", [_, _, _, *_]:

@@ -8,6 +8,10 @@ from .script import RECORD_BYTES
 # An address and a port of the host may precede the port, and have no effect.
 _PORTS = re.compile(r"(.*:)?(?P<first>[0-9]{1,5})(-(?P<last>[0-9]{1,5}))?(/(?P<protocol>tcp|udp|sctp)?)?", re.IGNORECASE)
 _PORT_MAX = 65535
+# The names of Linux, as Docker knows them on every system.
+_SIGNALS = re.compile(r"\+?0*[1-9][0-9]{0,17}|(SIG)?(ABRT|ALRM|BUS|CHLD|CLD|CONT|FPE|HUP|ILL|INT|IO|IOT|KILL|PIPE|POLL|PROF|PWR|QUIT|SEGV|"
+                      r"STKFLT|STOP|SYS|TERM|TRAP|TSTP|TTIN|TTOU|URG|USR[12]|VTALRM|WINCH|XCPU|XFSZ|"
+                      r"RTMIN(\+([1-9]|1[0-5]))?|RTMAX(-([1-9]|1[0-4]))?)", re.IGNORECASE | re.ASCII)
 
 
 def replace(stage: Stage, **values: Sequence[str]) -> None:
@@ -37,6 +41,12 @@ def add_ports(stage: Stage, words: Sequence[str]) -> None:
             raise ValueError(f"{word!r:.100} is not a port such as 80, 53/udp or 8000-8010")
         added = f"{first}{f'-{last}' if last > first else ''}/{(found['protocol'] or 'tcp').lower()}"
         replace(stage, port=list(dict.fromkeys([*stage.settings.get("port", ()), added])))
+
+
+def set_stop_signal(stage: Stage, signal: str) -> None:
+    if not _SIGNALS.fullmatch(signal):
+        raise ValueError(f"{signal!r:.100} is not a signal such as SIGQUIT or 3")
+    replace(stage, stopsignal=[signal])
 
 
 def add_labels(stage: Stage, labels: Mapping[str, str]) -> None:

@@ -24,18 +24,30 @@ enum {
     FIRST_BLOCK = 0x14,
     BLOCK_BYTES_LOG = 0x18,
     GROUP_BLOCKS = 0x20,
+    GROUP_INODES = 0x28,
     MAGIC = 0x38,
+    INODE_BYTES = 0x58,
+    COMPATIBLE_FEATURES = 0x5C,
     INCOMPATIBLE_FEATURES = 0x60,
     READ_ONLY_FEATURES = 0x64,
     DESCRIPTOR_BYTES = 0xFE,
+    FIRST_META_GROUP = 0x104,
     BLOCKS_HIGH = 0x150,
 };
-enum { META_BG = 0x10, IS_64BIT = 0x80, BIGALLOC = 0x200 };
-enum { BITMAP_LOW = 0x0, GROUP_FLAGS = 0x12, BITMAP_HIGH = 0x20, NEVER_USED = 0x2 };
+enum { SPARSE_SUPER2 = 0x200 };
+enum { META_BG = 0x10, IS_64BIT = 0x80 };
+enum { SPARSE_SUPER = 0x1, BIGALLOC = 0x200 };
+enum { BLOCK_BITMAP = 0x0, INODE_BITMAP = 0x4, INODE_TABLE = 0x8, GROUP_FLAGS = 0x12, HIGH_HALF = 0x20 };
+enum { NO_INODE_USED = 0x1, NO_BLOCK_USED = 0x2 };
 enum { SHORT_DESCRIPTOR_BYTES = 32, LONG_DESCRIPTOR_BYTES = 64 };
+enum { INODE_BYTES_MIN = 128, INODE_FLAGS = 0x20, ROOT_NODE = 0x28, ROOT_NODE_BYTES = 60 };
+/* A node of a file's extent tree has a header and entries, all of one size. */
+enum { ENTRY_BYTES = 12, NODE_MAGIC = 0xF30A, NODE_ENTRIES = 0x2, NODE_DEPTH = 0x6, DEPTH_MAX = 5 };
+enum { CHILD = 0x4, EXTENT_LENGTH = 0x4, EXTENT_START_HIGH = 0x6, EXTENT_START_LOW = 0x8, UNWRITTEN_ABOVE = 32768 };
 
 struct layout {
-    uint64_t blocks, first_block, block_bytes, group_blocks, descriptor_bytes;
+    uint64_t blocks, first_block, block_bytes, group_blocks, descriptor_bytes, group_inodes, inode_bytes;
+    uint64_t table_blocks; /* the blocks of descriptors that follow the superblock */
 };
 
 static uint64_t number_at(const uint8_t *data, size_t offset, size_t bytes) {
@@ -56,6 +68,7 @@ static bool read_layout(int device, struct layout *ret) {
     if (!read_at(device, super, sizeof super, SUPERBLOCK_OFFSET))
         return false;
     uint64_t features = number_at(super, INCOMPATIBLE_FEATURES, 4), log = number_at(super, BLOCK_BYTES_LOG, 4);
+    uint64_t read_only = number_at(super, READ_ONLY_FEATURES, 4);
     bool is_long = features & IS_64BIT;
 
     *ret = (struct layout){
@@ -63,10 +76,16 @@ static bool read_layout(int device, struct layout *ret) {
         .first_block = number_at(super, FIRST_BLOCK, 4),
         .block_bytes = UINT64_C(1024) << MIN(log, BLOCK_BYTES_LOG_MAX),
         .group_blocks = number_at(super, GROUP_BLOCKS, 4),
-        .descriptor_bytes = is_long ? number_at(super, DESCRIPTOR_BYTES, 2) : SHORT_DESCRIPTOR_BYTES};
+        .descriptor_bytes = is_long ? number_at(super, DESCRIPTOR_BYTES, 2) : SHORT_DESCRIPTOR_BYTES,
+        .group_inodes = number_at(super, GROUP_INODES, 4),
+        .inode_bytes = number_at(super, INODE_BYTES, 2),
+        .table_blocks = features & META_BG ? MAX(number_at(super, FIRST_META_GROUP, 4), 1) : UINT64_MAX};
     errno = ENOTSUP;
-    return number_at(super, MAGIC, 2) == EXT4_SUPER_MAGIC && log <= BLOCK_BYTES_LOG_MAX && !(features & META_BG) &&
-           !(number_at(super, READ_ONLY_FEATURES, 4) & BIGALLOC) && ret->group_blocks == 8 * ret->block_bytes &&
+    return number_at(super, MAGIC, 2) == EXT4_SUPER_MAGIC && log <= BLOCK_BYTES_LOG_MAX &&
+           (read_only & (SPARSE_SUPER | BIGALLOC)) == SPARSE_SUPER &&
+           !(number_at(super, COMPATIBLE_FEATURES, 4) & SPARSE_SUPER2) && ret->group_blocks > 0 &&
+           MAX(ret->group_blocks, ret->group_inodes) <= 8 * ret->block_bytes && ret->inode_bytes >= INODE_BYTES_MIN &&
+           ret->block_bytes % ret->inode_bytes == 0 &&
            ret->descriptor_bytes == (is_long ? LONG_DESCRIPTOR_BYTES : SHORT_DESCRIPTOR_BYTES);
 }
 
@@ -78,19 +97,28 @@ static bool zero_blocks(int device, const struct layout *layout, uint64_t first,
            fallocate(device, FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE, offset, bytes) == 0;
 }
 
-static bool erase_group(int device, const struct layout *layout, uint64_t group) {
-    uint8_t descriptor[LONG_DESCRIPTOR_BYTES] = {}, used[BLOCK_BYTES_MAX];
-    uint64_t table = (layout->first_block + 1) * layout->block_bytes;
-    uint64_t first = layout->first_block + (group * layout->group_blocks);
+static bool read_block(int device, const struct layout *layout, uint64_t block, uint8_t ret[static BLOCK_BYTES_MAX]) {
+    return read_at(device, ret, layout->block_bytes, block * layout->block_bytes);
+}
+
+/* A file system that has grown has further blocks of descriptors, each at the start of the first group that it
+ * describes. That group's number is even, so it has no copy of the superblock. */
+static uint64_t descriptor_offset(const struct layout *layout, uint64_t group) {
+    uint64_t per_block = layout->block_bytes / layout->descriptor_bytes, index = group / per_block;
+    uint64_t block = index < layout->table_blocks ? 1 + index : index * per_block * layout->group_blocks;
+
+    return ((layout->first_block + block) * layout->block_bytes) + (group % per_block * layout->descriptor_bytes);
+}
+
+static uint64_t block_in(const uint8_t *descriptor, size_t field) {
+    return number_at(descriptor, field, 4) | number_at(descriptor, HIGH_HALF + field, 4) << 32;
+}
+
+static bool erase_free(int device, const struct layout *layout, const uint8_t *descriptor, uint64_t first) {
+    uint8_t used[BLOCK_BYTES_MAX];
     uint64_t count = MIN(layout->group_blocks, layout->blocks - first);
 
-    if (!read_at(device, descriptor, layout->descriptor_bytes, table + (group * layout->descriptor_bytes)))
-        return false;
-    if (number_at(descriptor, GROUP_FLAGS, 2) & NEVER_USED)
-        return true;
-    uint64_t bitmap = number_at(descriptor, BITMAP_LOW, 4) | number_at(descriptor, BITMAP_HIGH, 4) << 32;
-
-    if (!read_at(device, used, layout->block_bytes, bitmap * layout->block_bytes))
+    if (!read_block(device, layout, block_in(descriptor, BLOCK_BITMAP), used))
         return false;
     for (uint64_t start = 0, end = 0; start < count; start = end + 1) {
         for (end = start; end < count && isclr(used, end);)
@@ -99,6 +127,64 @@ static bool erase_group(int device, const struct layout *layout, uint64_t group)
             return false;
     }
     return true;
+}
+
+/* The blocks of an unwritten extent, as from fallocate, read as zeros in their file, but keep their earlier content on
+ * the disk. */
+static bool erase_unwritten(int device, const struct layout *layout, const uint8_t *node, uint64_t bytes,
+                            uint64_t parent_depth) {
+    uint64_t entries = number_at(node, NODE_ENTRIES, 2), depth = number_at(node, NODE_DEPTH, 2);
+    uint8_t child[BLOCK_BYTES_MAX];
+
+    errno = EUCLEAN;
+    if (number_at(node, 0, 2) != NODE_MAGIC || entries >= bytes / ENTRY_BYTES || depth >= parent_depth)
+        return false;
+    for (const uint8_t *entry = node + ENTRY_BYTES; entries-- > 0; entry += ENTRY_BYTES) {
+        uint64_t length = number_at(entry, EXTENT_LENGTH, 2);
+        uint64_t start = number_at(entry, EXTENT_START_LOW, 4) | number_at(entry, EXTENT_START_HIGH, 2) << 32;
+        bool is_erased =
+            depth > 0 ? read_block(device, layout, number_at(entry, CHILD, 6), child) &&
+                            erase_unwritten(device, layout, child, layout->block_bytes, depth)
+                      : length <= UNWRITTEN_ABOVE || zero_blocks(device, layout, start, length - UNWRITTEN_ABOVE);
+
+        if (!is_erased)
+            return false;
+    }
+    return true;
+}
+
+static bool erase_preallocated(int device, const struct layout *layout, const uint8_t *descriptor) {
+    uint8_t used[BLOCK_BYTES_MAX], inodes[BLOCK_BYTES_MAX];
+    uint64_t per_block = layout->block_bytes / layout->inode_bytes, loaded = UINT64_MAX;
+
+    if (!read_block(device, layout, block_in(descriptor, INODE_BITMAP), used))
+        return false;
+    for (uint64_t i = 0; i < layout->group_inodes; i++) {
+        const uint8_t *inode = inodes + (i % per_block * layout->inode_bytes);
+        uint64_t block = block_in(descriptor, INODE_TABLE) + (i / per_block);
+
+        if (isclr(used, i))
+            continue;
+        if (block != loaded && !read_block(device, layout, block, inodes))
+            return false;
+        loaded = block;
+        if ((number_at(inode, INODE_FLAGS, 4) & FS_EXTENT_FL) &&
+            !erase_unwritten(device, layout, inode + ROOT_NODE, ROOT_NODE_BYTES, DEPTH_MAX + 1))
+            return false;
+    }
+    return true;
+}
+
+static bool erase_group(int device, const struct layout *layout, uint64_t group) {
+    uint8_t descriptor[LONG_DESCRIPTOR_BYTES] = {};
+
+    if (!read_at(device, descriptor, layout->descriptor_bytes, descriptor_offset(layout, group)))
+        return false;
+    uint64_t flags = number_at(descriptor, GROUP_FLAGS, 2),
+             first = layout->first_block + (group * layout->group_blocks);
+
+    return ((flags & NO_BLOCK_USED) || erase_free(device, layout, descriptor, first)) &&
+           ((flags & NO_INODE_USED) || erase_preallocated(device, layout, descriptor));
 }
 
 bool cg_erase_free_blocks(int device) {

@@ -5,9 +5,10 @@
 
 #include "system/guest.h"
 
-/* Zeroes the journal and the free blocks. No other process may be running. A failure sets errno. */
+/* Zeroes the journal, the free blocks, and those that files have preallocated but not written. No other process may be
+ * running. A failure sets errno. */
 bool cg_erase_deleted(const struct cg_guest *guest);
-/* For an ext4 file system that is frozen or not mounted. ENOTSUP if its layout is not that of a new guest's disk. */
+/* For an ext4 file system that is frozen or not mounted. ENOTSUP if its layout is not that of a guest's disk. */
 bool cg_erase_free_blocks(int device);
 
 #endif

@@ -14,7 +14,7 @@ from .builder import Builder
 
 OWN_KERNEL = ("an image with its own kernel is not rebooted after the steps, so root in a sandbox can find their "
               "arguments, output and deleted files; build from a plain image to prevent that")
-OLD_GUEST = ("the guest cannot erase what the steps have left in its memory and free blocks, because it comes from a node "
+OLD_GUEST = ("the guest cannot erase what the steps leave in its memory and free blocks, because it comes from a node "
              "of 0.8.0 or earlier; upgrade the nodes, and build again")
 _REBOOTS_ITSELF = "client.cocoonstack.io/reboots-itself"  # CC_KEY_REBOOTS_ITSELF; or each build would fire an alert
 _PROGRAM = "/.cocoon/cocoon-guest"
@@ -41,21 +41,31 @@ def _call(objects: Objects, words: list[str], deadline: Deadline) -> tuple[int, 
     return exit_code_of(deadline.what, kept[STATUS]), kept[STDERR]
 
 
+def _await_verb(objects: Objects, words: list[str], deadline: Deadline) -> bool:
+    """Repeats `renew` with those words until it succeeds. False if the guest is too old for it."""
+    while True:
+        attempt = Deadline(deadline.what, min(deadline.step(), _CALL_SECONDS), is_announced=False)
+        try:
+            code, errors = _call(objects, ["renew", *words], attempt)
+        except (Disturbed, ApiError, Timeout) as error:
+            objects.await_retry(error, deadline)
+            continue
+        if code in (0, _UNKNOWN_VERB):
+            return code == 0
+        if code == _NOT_ERASED:
+            raise BuildError(f"{deadline.what}: reboot after the steps: {excerpt(errors)}")
+        time.sleep(_POLL_SECONDS)
+
+
+async def is_too_old(builder: Builder, deadline: Deadline) -> bool:
+    """Whether the guest is_plain(), and renew() would return False."""
+    return await is_plain(builder) and not await offload(lambda: _await_verb(builder.objects, ["check"], deadline), deadline)
+
+
 def _await_boot(objects: Objects, is_idle: bool, deadline: Deadline) -> bool:
     objects.patch({"metadata": {"annotations": {_REBOOTS_ITSELF: "true"}}}, deadline)
     with deadline.waiting(Wait("Rebooting", "the guest reboots after the last step", ORDINARY)):
-        while True:
-            attempt = Deadline(deadline.what, min(deadline.step(), _CALL_SECONDS), is_announced=False)
-            try:
-                code, errors = _call(objects, ["renew", *(["idle"] if is_idle else [])], attempt)
-            except (Disturbed, ApiError, Timeout) as error:
-                objects.await_retry(error, deadline)
-                continue
-            if code in (0, _UNKNOWN_VERB):
-                return code == 0
-            if code == _NOT_ERASED:
-                raise BuildError(f"{deadline.what}: reboot after the steps: {excerpt(errors)}")
-            time.sleep(_POLL_SECONDS)
+        return _await_verb(objects, ["idle"] if is_idle else [], deadline)
 
 
 async def renew(builder: Builder, is_idle: bool, deadline: Deadline) -> bool:

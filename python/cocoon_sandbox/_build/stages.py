@@ -11,6 +11,7 @@ from .._deadline import Deadline
 from .._errors import BuildError, Error
 from .._objects import random_name
 from .._waiting import offload
+from . import renewal
 from .builder import Builder
 from .export import export
 from .guests import Guests
@@ -79,6 +80,8 @@ class Stages:
         images, known = {}, set(self.plan.warnings)
         for image in reversed(dict.fromkeys(stage.image for stage in self.plan.stages)):
             self._unused = {image: await self._boot(image)}
+            if image == self.plan.stages[-1].image and await renewal.is_too_old(self._unused[image], self.deadline):
+                raise BuildError(f"{self.deadline.what}: {renewal.OLD_GUEST}")
             images[image] = await self._unused[image].image()
         self.plan = await offload(lambda: self.plan_for(images), self.deadline)
         for warning in self.plan.warnings:

@@ -57,8 +57,10 @@ static int report(const struct cg_guest *guest, const struct renewal *renewal) {
 }
 
 int cg_renew(const struct cg_guest *guest, size_t count, char **words) {
+    if (count == 1 && cg_equal(words[0], "check"))
+        return 0;
     if (count > 1 || (count == 1 && !cg_equal(words[0], "idle"))) {
-        fputs("cocoon-guest: usage: renew [idle]\n", stderr);
+        fputs("cocoon-guest: usage: renew [idle|check]\n", stderr);
         return CG_EXIT_USAGE;
     }
     int lock CG_AUTO_CLOSE = cg_lock(guest->state, RECORD ".lock", true);

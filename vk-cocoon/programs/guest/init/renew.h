@@ -9,9 +9,10 @@
 #define CG_EXIT_RENEWING 80
 #define CG_EXIT_NOT_ERASED 81
 
-/* renew [idle]. The first call of a machine reboots it, and exits with CG_EXIT_RENEWING. Once the pod's command has
- * started again, calls exit with 0. A failure is CG_EXIT_NOT_ERASED with a message. With `idle`, this machine starts no
- * command any more, so that each of its copies starts its own. */
+/* renew [idle|check]. The first call of a machine reboots it, and exits with CG_EXIT_RENEWING. Once the pod's command
+ * has started again, calls exit with 0. A failure is CG_EXIT_NOT_ERASED with a message. With `idle`, this machine
+ * starts no command any more, so that each of its copies starts its own. `check` only exits with 0, which tells this
+ * program from one without the verb. */
 cg_verb cg_renew;
 /* For process 1, once all other processes have ended. Erases the disk if `renew` has asked for that. */
 void cg_renew_finish(const struct cg_guest *guest);

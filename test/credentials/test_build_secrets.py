@@ -1,6 +1,4 @@
 """A sandbox gets the files of its build, and nothing else that the build has seen. The guests are real."""
-import contextlib
-import os
 import pathlib
 import re
 import secrets
@@ -12,8 +10,8 @@ from cases import expect, expect_in
 from client_cases import Tenant, raised
 from credential_lab import Lab
 from guest_image import BUNDLE
+from guest_search import places
 from https_probe import GIT
-from key_search import CHUNK, Search
 from oci_layout import entry, push, tar_of, write_layout
 from plain_images import busybox_entries
 from qemu_node import Host
@@ -26,7 +24,7 @@ import cocoon_sandbox
 DOCKERFILE = f"""ARG VALUE
 RUN git clone -qb main {REPOSITORY}.git /app
 RUN echo $VALUE $TOKEN | tee /dev/shm/value; for n in $(seq 20); do echo $VALUE $TOKEN >/app/gone$n; echo a >/app/$n; sync; done
-RUN ln -s $VALUE /app/gone-$VALUE; sync; rm /app/gone*; sleep 5
+RUN ln -s $VALUE /app/gone-$VALUE; sync; rm /app/gone*; sync; fallocate -l 64M /app/swap && sleep 5
 """
 
 
@@ -47,59 +45,26 @@ def commit_file(repository, text):
         subprocess.run(["git", "-C", repository, *words], check=True)
 
 
-def memory_of(pid):
-    """All of QEMU's, which includes the guest's free pages."""
-    with open(f"/proc/{pid}/mem", "rb", buffering=0) as memory:
-        for first, end in re.findall(r"^(\w+)-(\w+) rw", pathlib.Path(f"/proc/{pid}/maps").read_text(), re.M):
-            for at in range(int(first, 16), int(end, 16), CHUNK):
-                with contextlib.suppress(OSError):  # unmapped meanwhile
-                    memory.seek(at)
-                    yield memory.read(min(CHUNK, int(end, 16) - at))
-
-
-def mebibytes_with_data(path):
-    found, end = set(), 0
-    with open(path, "rb", buffering=0) as file, contextlib.suppress(OSError):  # ENXIO after the last
-        while True:
-            begin = file.seek(end, os.SEEK_DATA)
-            end = file.seek(begin, os.SEEK_HOLE)
-            found.update(range(begin >> 20, ((end - 1) >> 20) + 1))
-    return found
-
-
-def places(case, box, **marks):
-    """Where each is found. Root in the guest reads each part of the disk for which a raw file has data, since a base
-    also has what its overlay hides. The overlay is searched on the host."""
-    search, (_, vm) = Search(**marks), case.vm_of(case.pods()[box.pod_name])
-    search.scan("memory", "", (chunk for chunk in memory_of(vm["pid"]) if chunk != bytes(len(chunk))))
-    disks = [path for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir() if path.is_file() and path.stat().st_size >= 10 << 30]
-    parts = " ".join(map(str, sorted(set().union(*map(mebibytes_with_data, disks)))))
-    script = f"disk=/dev/$(basename /sys/fs/ext4/vd*); for at in {parts}; do dd if=$disk bs=1M skip=$at count=1 2>/dev/null; done"
-    search.scan("disk", "", [box.shell(script, user=0, check=True, timeout=SLOW, limit=1 << 28).stdout])
-    search.scan_files("disk", [path for path in pathlib.Path(f"/proc/{vm['pid']}/fd").iterdir() if "qcow2" in path.readlink().name])
-    return {name: sorted(found) for name, found in search.places.items()}
-
-
 def search_a_build(case, is_resumed):
-    lab, user, log = Lab(case), Tenant(case), []
+    lab, user, log, own = Lab(case), Tenant(case), [], case.cluster.dir / case.namespace
     site, _ = add_forge(lab, user, GIT, f"--git={REPOSITORY}.git")
     value, token, control, given = (secrets.token_hex(16) for _ in range(4))
-    site.repository, folder = case.cluster.dir / "private", case.cluster.dir / "context"
+    site.repository, folder = own / "private", own / "context"
     commit_file(site.repository, control)
     grant_secrets(case)
     case.api.must("POST", f"{case.core}/secrets", {"metadata": {"name": "token"}, "stringData": {"TOKEN": token}})
     lab.add_host(host_class=Host)
-    image = push(git_layout(case.cluster.dir / "build-layout", case.cluster.authority.roots), f"{case.cluster.oci_registry}/build:latest")
+    image = push(git_layout(own / "layout", case.cluster.authority.roots), f"{case.cluster.oci_registry}/build:latest")
     folder.mkdir()
 
     def note(line):
         log.append(line)
         print(f"     {time.monotonic() - began:5.1f} s  {line[:70]}", flush=True)
 
-    def build(last="", **agent):
+    def build(last="", storage=None, **agent):
         log.clear()
         (folder / "Dockerfile").write_text(f"FROM {image}\n{DOCKERFILE}{last}")
-        return cocoon_sandbox.build(folder, args={"VALUE": value}, credentials={GIT: GIT}, memory="512Mi",
+        return cocoon_sandbox.build(folder, args={"VALUE": value}, credentials={GIT: GIT}, memory="512Mi", storage=storage,
                                     spec={"nodePool": case.pool, "agent": {"guestAgentTimeoutSeconds": SLOW, **agent}},
                                     on_log=note, timeout=SLOW, **user.access)
 
@@ -121,7 +86,8 @@ def search_a_build(case, is_resumed):
 
     began = time.monotonic()
     if not is_resumed:  # a build with a Secret keeps no step
-        check(build(envFrom=[{"secretRef": {"name": "token"}}]))
+        # mkfs leaves out the last MiB of this size, so the first boot extends the file system, which changes its layout.
+        check(build(storage="16385Mi", envFrom=[{"secretRef": {"name": "token"}}]))
         expect_in("the log", f"{value} {token}", log)
         return
     raised(cocoon_sandbox.BuildError, "exit code 1", build, "RUN false")

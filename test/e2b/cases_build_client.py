@@ -24,13 +24,14 @@ from cocoon_sandbox._build.dockerfile import Recipe
 from cocoon_sandbox._build.plan import Image
 from cocoon_sandbox._image_settings import image_settings
 
+import old_releases
 from case_runner import Skipped
 from cases import PATIENCE, cocoonsnapshot, expect, expect_in
 from claims import cocoonpool
 from cluster import IMAGE, Mismatch, wait
 from oci_layout import entry, tar_of, write_layout
 from plain_guests import agent_of
-from plain_images import busybox_entries
+from plain_images import busybox, busybox_entries
 from tenants import User, account_with_rules
 
 SNAPSHOT_WRITER = {"apiGroups": ["cocoonset.cocoonstack.io"], "resources": ["cocoonsnapshots"], "verbs": ["*"]}
@@ -422,6 +423,15 @@ CMD ["httpd", "-f", "-p", "8000"]
         expect("in a pool", page(box), "started as pool\n")
 
 
+def an_old_node_is_refused_before_the_steps(case):
+    node, access, log = case.add_node(), access_of(case), []
+    folder = folder_with(case, {"Dockerfile": f"FROM {case.cluster.publish(busybox)[0]}\nRUN true\n"})
+    with old_releases.run_by(case, node, "0.8.0"):
+        raised(BuildError, "upgrade the nodes", cocoon_sandbox.build, folder, memory="512Mi", spec={"nodePool": case.pool},
+               on_log=log.append, **access)
+    expect("steps in the log", [line for line in log if line.startswith("[")], [])
+
+
 QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed, settings_are_planned, copies_of_a_build_name_no_secret]
 CASES = [*QUICK, the_client_builds_and_reuses, a_lost_guest_ends_its_build]
-REAL = [builds_equal_buildahs, a_build_keeps_its_server, sandboxes_start_the_dockerfiles_program]
+REAL = [builds_equal_buildahs, a_build_keeps_its_server, sandboxes_start_the_dockerfiles_program, an_old_node_is_refused_before_the_steps]

@@ -389,7 +389,7 @@ SUITES = [
           f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms", slots=2,
-          samples=ci(260, "requests_are_checked only_its_guest_gets_the_key moves_and_forks one_git_repository")
+          samples=ci(260, "requests_are_checked only_its_guest_gets_the_key snapshots_hold_no_key one_git_repository")
           + release(160, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key builds_keep_their_secrets")),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
           '&& "$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes '
@@ -479,7 +479,7 @@ PROMISES = {
         "A user cannot boot another namespace's private images": "private-images:second_namespace",
         "The E2B server's keys belong to one namespace": "e2b:other_namespace_is_refused",
         "A host adds a key only for its guest and its names": "credentials:only_its_guest_gets_the_key credentials:requests_are_checked",
-        "A guest's memory and snapshots never hold its key": "credentials:moves_and_forks",
+        "A guest's memory and snapshots never hold its key": "credentials:snapshots_hold_no_key",
         "A credential can be limited to one git repository": "credentials:one_git_repository",
         "Secrets reach only their guests, in the listed namespaces": "claims:secrets_follow_their_guests claims:missing_right_secret_and_key",
         "No new guest starts while the registry needs no login": "open-registry:no_login",

@@ -38,7 +38,8 @@ if not sys.argv[1:] or test_ssh.ssh.__name__ in sys.argv:
     guest_image.ssh_layout()
 enter_namespace()
 resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_trust.guests_trust_the_ca,
+sys.exit(run_suite([test_credential_programs.moves_and_forks, test_credential_programs.snapshots_hold_no_key,
+                    test_credential_trust.guests_trust_the_ca,
                     *test_credential_limits.CASES, *test_credential_claims.CASES,
                     *test_credential_paths.CASES, *test_credential_waits.CASES],
                    [*test_credential_claims.ALONE, test_credential_recipes.programs_trust_the_ca, *test_manual_recipes.CASES,

@@ -178,3 +178,12 @@ def moves_and_forks(case):
             story.pause(fork, "the fork's snapshot")
             story.expect_no_stored_key()
         expect("losses", case.losses(), {})
+
+
+def snapshots_hold_no_key(case):
+    story = Story(case)
+    with story.claim() as box, box.fork(timeout=SLOW) as fork:
+        expect("the fork's first request", story.resident(fork.set_name, "ask"), served(story.key))
+        story.pause(fork, "the fork's snapshot")
+        story.pause(box, "snapshots")
+        story.expect_no_stored_key()

@@ -7,9 +7,10 @@ import subprocess
 import uuid
 from urllib.parse import urlsplit
 
+import cocoon_sandbox
 import e2b
 import harness
-from cases_build_client import SNAPSHOT_WRITER, folder_with, live, snapshot_by
+from cases_build_client import SNAPSHOT_WRITER, access_of, folder_with, live, snapshot_by
 from cases_envd import in_background, raised
 from checks import create, expect_response, own_replica, with_limits
 from cocoon_sandbox.integrations.e2b import build_plan, build_rules, build_store, options
@@ -21,6 +22,8 @@ from case_runner import Skipped
 from cases import PATIENCE, expect, expect_in
 from claims import claims_of, cocoonpool, pools_of
 from cluster import IMAGE, TOOLBOX_IMAGE, wait
+from guest_search import places
+from plain_images import busybox
 from tenants import account_with_rules
 from test_claims import grant_secrets
 
@@ -384,6 +387,30 @@ def a_template_has_users_and_a_server(case):
            "user /home/user\nweb\n/srv/site\nweb\nweb\nserved")
 
 
+def a_child_template_is_erased_and_started_again(case):
+    tenant, log = harness.start(case, replicas=0), []
+    allow(case, images=[f"{case.cluster.source_address}/"])
+    report = "echo $(whoami) $PWD $A ${B-unset} $(cat /proc/sys/kernel/random/boot_id) >>/tmp/starts; exec sleep 1000"
+    is_started = "grep -q $(cat /proc/sys/kernel/random/boot_id) /tmp/starts"
+    secret, control = os.urandom(16).hex(), os.urandom(16).hex()
+    build(tenant, e2b.Template().from_image(case.cluster.publish(busybox)[0]).set_user("web").set_workdir("/srv")
+          .set_envs({"A": "parent"}).set_start_cmd(report, is_started))
+    parents = live(case, case.snapshots)
+    steps = (e2b.Template().from_template("app").set_user("root").set_workdir("/other").set_envs({"A": "child", "B": "b"})
+             .run_cmd(f"echo {secret} | tee gone /dev/shm/gone; echo {control} >kept; sync; rm gone"))
+    build(tenant, steps, "child", on_build_logs=lambda entry: log.append(entry.message))
+    expect_in("the log", secret, log)
+    expect("warnings", [line for line in log if line.startswith("Warning")], [])
+    snapshot, = set(live(case, case.snapshots)) - set(parents)
+    with cocoon_sandbox.create(snapshot=snapshot, **access_of(case)) as box:
+        starts = [line.rpartition(" ") for line in box.read("/tmp/starts").decode().splitlines()]
+        expect("the inherited command has its first context", [start[0] for start in starts], ["web /srv parent unset"] * 2)
+        expect("its boots", len({start[2] for start in starts}), 2)
+        expect("running servers", box.shell("ps -o comm,args | grep -c '^sleep.* 1000'", user=0).text, "1\n")
+        found = places(case, box, secret=secret, control=control)
+    expect("where a step's output and deleted file are, and its kept one", (found["secret"], "disk" in found["control"]), ([], True))
+
+
 def a_build_outlasts_a_drain(case):
     tenant = harness.start(case, replicas=0)
     allow(case, images=[f"{case.cluster.source_address}/"])
@@ -428,4 +455,5 @@ QUICK = [builds_need_permission, images_and_steps_are_checked]
 CASES = [*QUICK, templates_are_built_and_reused, templates_follow_their_configmaps, a_build_outlasts_its_replica, uploads_are_limited,
          only_the_server_makes_builds, builds_hide_no_snapshot, a_build_ends_with_its_time_limit]
 ALONE = [builds_keep_the_pools_limits]
-REAL = [a_template_has_users_and_a_server, harbor_passes_a_task, a_build_outlasts_a_drain]
+REAL = [a_template_has_users_and_a_server, a_child_template_is_erased_and_started_again,
+        harbor_passes_a_task, a_build_outlasts_a_drain]

@@ -21,7 +21,7 @@ import sys
 import tempfile
 import types
 
-sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration")]
+sys.path[1:1] = [str(pathlib.Path(__file__).resolve().parents[1] / name) for name in ("cluster", "integration", "credentials")]
 from cases import PATIENCE, expect, run_suite  # noqa: E402
 from claims import cocoonpool, fill_pool  # noqa: E402
 from cluster import REPO, Daemon, Mismatch, enter_namespace, free_ports, wait  # noqa: E402

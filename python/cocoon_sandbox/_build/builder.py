@@ -122,9 +122,15 @@ class Builder(Programs, Files):
         text = "".join(f"{key}={value}\0" for key, value in records)
         await self.write(IMAGE_RECORD, text.encode(errors="surrogateescape"), user=0)
 
-    async def image(self) -> Image:
+    async def count_records(self) -> int:
+        """ENV, USER and WORKDIR only add records, so image() with this count later returns the present settings."""
+        with contextlib.suppress(FileNotFoundError):
+            return len(await self._records())
+        return 0
+
+    async def image(self, count: int | None = None) -> Image:
         try:
-            records = await self._records()
+            records = (await self._records())[:count]
         except FileNotFoundError:  # an image with its own agent
             return Image()
         last = dict(records)

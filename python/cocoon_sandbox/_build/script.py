@@ -78,11 +78,11 @@ end_processes() {
         [ -z "$orphans" ] || { before=none; kill -9 $orphans 2>/dev/null || :; }
     done
 }
-start() { /bin/sh -c '"$@" || { echo >"$0"; } 2>/dev/null' "$memory/start-failed" $enter "$guest" hosted run '' "$@" & }
+start() { /bin/sh -c '"$@" || { echo >"$0"; } 2>/dev/null' "$memory/start-failed" $enter "$guest" hosted run "$@" & }
 await() {
     for _ in $(seq @READY_ATTEMPTS@); do
         code=0
-        $enter "$guest" hosted run '' "$@" >"$memory/ready" 2>&1 || code=$?
+        $enter "$guest" hosted run "$@" >"$memory/ready" 2>&1 || code=$?
         [ ! -e "$memory/start-failed" ] || fail "The start command has failed"
         [ $code != 0 ] || return 0
         sleep 1
@@ -94,7 +94,7 @@ await() {
 # The supervisor runs /.cocoon/init when it next starts the pod's command. systemd must not hide or empty /tmp.
 _SYSTEMD = r"""
 start_systemd() {
-    [ "$(cat /proc/1/comm)" != systemd ] || return 0
+    [ "$(cat /proc/1/comm)" != systemd ] || { await_systemd "$1"; return 0; }
     for program in /lib/systemd/systemd /usr/lib/systemd/systemd ''; do [ ! -x "$program" ] || break; done
     [ -n "$program" ] || { [ "$1" = warn ] || fail "The image has no systemd; install it with RUN"; return 0; }
     [ -d /sys/fs/cgroup/commands/main ] || { $1 "An image with its own kernel keeps its own init"; return 0; }
@@ -114,6 +114,9 @@ start_systemd() {
         return 0
     fi
     enter="nsenter -t $init -p -m -C" guest=/.cocoon/cocoon-guest
+    await_systemd "$1"
+}
+await_systemd() {
     for _ in $(seq @READY_ATTEMPTS@); do
         case $($enter systemctl is-system-running 2>/dev/null) in
         running) return 0 ;;

@@ -150,10 +150,18 @@ def systemd(is_required: bool) -> Step:
     return Step("systemd" if is_required else "systemd, if it is installed", f"start_systemd {'fail' if is_required else 'warn'}")
 
 
-def start(shell: Sequence[str], command: str | None, ready: str | None) -> Step:
-    """`command` keeps running, and so is part of the snapshot. `ready` is repeated until it succeeds."""
-    begin = f"start {shlex.join([*shell, command])}\n" if command else ""
-    return Step("the start command", f"{begin}await {shlex.join([*shell, ready or ':'])}")
+def start(shell: Sequence[str], command: str | None, ready: str | None, context: str = "''") -> Step:
+    """`command` keeps running, and so is part of the snapshot. `ready` is repeated until it succeeds. Both have the
+    present USER, WORKDIR and ENV, unless they get a `context` from other_context()."""
+    begin = f"start {context} {shlex.join([*shell, command])}\n" if command else ""
+    return Step("the start command", f"{begin}await {context} {shlex.join([*shell, ready or ':'])}")
+
+
+def other_context(as_user: str, directory: str, variables: Mapping[str, str], present: Mapping[str, str]) -> str:
+    """For start(). `present` has the variables of ENV, which `variables` replace."""
+    unset = [word for name in present if name not in variables for word in ("-u", name)]
+    assignments = [f"{name}={value}" for name, value in variables.items() if present.get(name) != value]
+    return " ".join([literal(as_user), '"$env"', shlex.join([*unset, "--", *assignments, "/bin/sh", "-c", 'cd "$0" && exec "$@"', directory])])
 
 
 def heading(steps: Sequence[Step], index: int) -> str:

@@ -33,6 +33,10 @@ from .tokens import Grant, Sealer
 UPLOADS = "/var/tmp/cocoon-uploads"  # in the holder
 POLL_SECONDS = 1
 _POLLED_LINES, _KEPT_LINES = 100, 1000
+_OLD_PARENT = ("a build from a template of 0.8.0 or earlier is not rebooted after its steps, so root in a sandbox can find "
+               "their output and deleted files; build that template again")
+_SYSTEMD_PARENT = ("a build from a template with systemd is not rebooted after its steps, so root in a sandbox can find their "
+                   "output and deleted files; start from an image to prevent that")
 log = logging.getLogger(__package__)
 
 
@@ -72,15 +76,16 @@ async def _upload_from(holder: Guest, name: str, deadline: Deadline) -> AsyncIte
 
 def conclude(store: Store, stored: Stored[Build], outcome: Outcome) -> None:
     """Records `outcome` unless the build has one, lets the recorded one take effect, and deletes the guests."""
-    build = store.update(stored.reference, stored.content,
-                         lambda now: None if now.outcome else {"outcome": outcome, "plan": None, "log": None}).content
+    build = store.update(stored.reference, stored.content, lambda now: None if now.outcome else {
+        "outcome": outcome, "plan": None, "log": None, "start": now.final_start if outcome.snapshot else None}).content
     assert build.outcome
     if build.is_over:
         return
     fields: Object = {"is_over": True}
     if snapshot := build.outcome.snapshot:
         if store.get(Built.plural, snapshot):
-            store.assign(snapshot, Built(name=build.name, machine=build.machine, digest=build.digest), build.tags, build.id)
+            store.assign(snapshot, Built(name=build.name, machine=build.machine, digest=build.digest, start=build.start),
+                         build.tags, build.id)
         else:
             fields["outcome"] = Outcome(error=f"CocoonSnapshot {snapshot.name} was deleted or has expired", step="finalize")
     delete_guests(store, build)
@@ -91,6 +96,12 @@ def conclude(store: Store, stored: Stored[Build], outcome: Outcome) -> None:
 def delete_guests(store: Store, build: Build) -> None:
     store.delete("cocoonsets", build.builder)
     store.delete("cocoonclaims", build.holder)
+
+
+async def _has_systemd(builder: Builder) -> bool:
+    with contextlib.suppress(FileNotFoundError):
+        return bool(await builder.stat("/.cocoon/init", user=0))
+    return False
 
 
 def _is_passing(error: Exception) -> bool:
@@ -175,7 +186,7 @@ class Driver:
 
     async def _drive(self, plan: build_plan.Plan) -> Reference:
         steps, what = build_plan.steps_of(plan, bool(self._build.parent)), f"build of {self._build.name}"
-        cut = build_plan.steps_before_reboot(plan, bool(self._build.parent))
+        cut = build_plan.steps_before_reboot(plan)
         self.builder = builder = self._await_builder()
         deadline = Deadline(what, limits.BUILD_SECONDS, is_announced=False)
         if (await builder.progress(0, 0)).state == "new":
@@ -193,7 +204,7 @@ class Driver:
                     raise
         self._store.delete("cocoonclaims", self._build.holder)
         await self._follow(builder, deadline)
-        if cut and (self._progress.state, self._progress.step) == (PAUSED, cut + 1):
+        if (self._progress.state, self._progress.step) == (PAUSED, cut + 1):
             builder = await self._reboot(builder, steps, cut, deadline)
             await self._follow(builder, deadline)
         self._progress.check(what, steps)
@@ -222,20 +233,29 @@ class Driver:
     async def _reboot(self, builder: Builder, steps: list[Step], cut: int, deadline: Deadline) -> Builder:
         """Returns the builder of the other steps, which have started. Their script is below the first one's directory,
         which it therefore leaves for replicas that come late."""
-        ended = self._end_of_log()
+        ended, records = self._end_of_log(), await builder.count_records()
         build = self._store.update(self._stored.reference, self._build, lambda now: None if now.log or now.outcome else {
-            "log": ended, "lines_before_reboot": ended.end}).content
+            "log": ended, "lines_before_reboot": ended.end, "records": records}).content
         self._log = build.log
         second = builder.for_script(f"{builder.script}/rebooted/{builder.script}")
         if (await second.progress(0, 0)).state == "new":
             warning = "" if await renewal.is_plain(builder) else renewal.OWN_KERNEL
+            if not warning and build.inherits_start and not build.start:
+                warning = _OLD_PARENT
+            if not warning and build.parent and await _has_systemd(builder):
+                warning = _SYSTEMD_PARENT
             if not warning and not await renewal.renew(builder, False, deadline):
-                warning = renewal.OLD_GUEST  # the server is upgraded before the nodes, and builds must work meanwhile
+                # The server is upgraded before the nodes, and builds must work meanwhile.
+                warning = _OLD_PARENT if build.parent else renewal.OLD_GUEST
                 self._store.update(self._stored.reference, self._build, lambda _: {"digest": ""})
             if (await builder.progress(0, 0)).state != PAUSED:
                 raise BuildError(f"{deadline.what}: the guest was lost during its reboot; build again")
-            code = f"say Warning: {literal(warning)}\n{steps[cut].code}" if warning else steps[cut].code
-            await second.launch(script([*steps[:cut], dataclasses.replace(steps[cut], code=code), *steps[cut + 1:]], cut), deadline)
+            steps = [*steps]
+            if warning:  # an inherited start command is then still running
+                steps[cut] = dataclasses.replace(steps[cut], code=f"say Warning: {literal(warning)}\n{steps[cut].code}")
+            elif (start := build.start) and (start.command or start.ready):
+                steps[-1] = start.step(await builder.image(start.records), await builder.image())
+            await second.launch(script(steps, cut), deadline)
         is_complete = build.log and build.log.end > build.lines_before_reboot
         self._second = second, build.log if build.log and not is_complete else Log(first=build.lines_before_reboot)
         self._log, self._progress = build.log if is_complete else None, Progress("running", cut + 1, 0, [])

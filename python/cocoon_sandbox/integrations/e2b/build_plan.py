@@ -3,9 +3,10 @@ import posixpath
 import re
 from typing import Annotated, Any
 
-from pydantic import Field, model_validator
+from pydantic import BaseModel, Field, model_validator
 
 from ..._build import steps
+from ..._build.plan import Image
 from ..._build.steps import Step, expanded, literal
 from . import limits
 from .errors import Refusal, not_supported
@@ -48,9 +49,6 @@ chmod 440 /etc/sudoers.d/user
 {steps.user(literal("user"))}
 {steps.workdir(literal("/home/user"))}"""
 
-_NOT_REBOOTED = "say " + literal("Warning: a build that continues another template's guest is not rebooted after its steps, so "
-                                 "root in a sandbox can find their output and deleted files; start from an image to prevent that")
-
 
 class BuildOptions(Options):
     @model_validator(mode="before")
@@ -89,6 +87,22 @@ class Plan(BuildOptions):
     start_cmd: Text = ""
     ready_cmd: Text = ""
     force: bool = False
+
+    @property
+    def has_start(self) -> bool:
+        return bool(self.start_cmd or self.ready_cmd)
+
+
+class Start(BaseModel):
+    """The start and ready commands of a template. As at E2B, a build from it runs them again unless it has either, with
+    the USER, WORKDIR and ENV that they had at first. Those are in the first `records` of the guest's image."""
+    command: str = ""
+    ready: str = ""
+    records: int
+
+    def step(self, first: Image, present: Image) -> Step:
+        context = steps.other_context(first.user, first.workdir, first.variables, present.variables)
+        return steps.start(_SHELL, self.command, self.ready, context)
 
 
 class AssignTags(BuildOptions):
@@ -133,9 +147,9 @@ def _code(instruction: Instruction) -> str | None:
 
 def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
     """Returns the plan's steps, with the image's preparation before them, and systemd and any start command after
-    them."""
+    them. An inherited start command is only a title, since it runs again only after a reboot."""
     tools = "sudo curl git" + (" ss=iproute2" if "ss -" in plan.ready_cmd else "")  # the SDKs' wait for a port
-    found = [Step("the preparation of the image", _NOT_REBOOTED if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
+    found = [Step("the preparation of the image", steps.NOTHING if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
     for number, instruction in enumerate(plan.steps, 1):
         if (code := _code(instruction)) is None:
             raise Refusal(400, f"step {number}: {instruction.type} with these arguments is not supported; a step is RUN, "
@@ -143,14 +157,16 @@ def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
         archives = (instruction.files_hash,) if instruction.type == "COPY" else ()
         found.append(Step(" ".join([instruction.type, *instruction.args]), code, archives))
     found.append(steps.systemd(is_required=False))
-    if plan.start_cmd or plan.ready_cmd:
+    if plan.has_start:
         found.append(steps.start(_SHELL, plan.start_cmd, plan.ready_cmd))
+    elif is_from_build:
+        found.append(Step("the inherited start command, if there is one", steps.NOTHING))
     return found
 
 
-def steps_before_reboot(plan: Plan, is_from_build: bool) -> int | None:
-    """Of steps_of(). None for a build that continues the guest of another, whose programs must keep running."""
-    return None if is_from_build else 1 + len(plan.steps)
+def steps_before_reboot(plan: Plan) -> int:
+    """Of steps_of()."""
+    return 1 + len(plan.steps)
 
 
 def step_name(plan: Plan, number: int) -> str:

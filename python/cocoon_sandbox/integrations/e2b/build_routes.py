@@ -19,7 +19,7 @@ from ..._objects import CLAIM, SET, random_name
 from ..._waiting import run_blocking
 from . import build_driver, build_plan, build_rules, build_store, lifecycle, limits, records, snapshots, specs
 from .build_rules import Rules
-from .build_store import Build, Built, Outcome, Reference, Store, Stored, reference_to, split
+from .build_store import Build, Built, Outcome, Store, Stored, reference_to, split
 from .call import Call
 from .envd.bodies import evened, limited
 from .errors import Refusal
@@ -115,7 +115,7 @@ async def upload(request: Request, store: Store, build_id: str, files_hash: str)
         holder.disconnect()
 
 
-def _base(call: Call, plan: build_plan.Plan, rules: Rules, build: Build) -> tuple[build_rules.Machine, Reference | None]:
+def _base(call: Call, plan: build_plan.Plan, rules: Rules, build: Build) -> tuple[build_rules.Machine, Stored[Built] | None]:
     if bool(plan.from_image) == bool(plan.from_template):
         raise Refusal(400, "a build needs either fromImage or fromTemplate")
     image = rules.own_image if plan.from_image in _DEFAULT_IMAGES else plan.from_image
@@ -123,15 +123,16 @@ def _base(call: Call, plan: build_plan.Plan, rules: Rules, build: Build) -> tupl
         image = pool["spec"]["template"]["spec"]["agent"]["image"]
     elif plan.from_template:
         parent = _tagged(call, plan.from_template)
-        return parent.content.machine, parent.reference  # a copy of a guest cannot have another size
+        return parent.content.machine, parent  # a copy of a guest cannot have another size
     return build.machine.model_copy(update={"image": rules.image(image), "was_own": image == rules.own_image}), None
 
 
 def _start(call: Call, stored: Stored[Build]) -> None:
     plan, rules, store, build = parse(build_plan.Plan, call.body), build_rules.read(call.api), call.store, stored.content
-    if len(call.body) > limits.PLAN_BYTES:
+    machine, base = _base(call, plan, rules, build)
+    parent, inherited = base.reference if base else None, base.content.start if base and not plan.has_start else None
+    if len(call.body) + len(inherited.model_dump_json().encode() if inherited else b"") > limits.PLAN_BYTES:
         raise Refusal(413, f"the steps exceed {limits.PLAN_BYTES} bytes; copy a script, and run that")
-    machine, parent = _base(call, plan, rules, build)
     if any(name not in build.uploads for step in build_plan.steps_of(plan, bool(parent)) for name in step.archives):
         raise Refusal(400, "the files of a COPY were not uploaded for this build")
     spec = {name: value for name, value in rules.spec(machine).items() if name not in ("idle", "checkpoints")}
@@ -141,7 +142,7 @@ def _start(call: Call, stored: Stored[Build]) -> None:
                                         sort_keys=True).encode()).hexdigest()
     spec.update({"fromSnapshot": parent.name} if parent else {})
     fields: Object = {"machine": machine, "request": request, "boots": spec["agent"].get("mode") == "run", "parent": parent, "plan": plan,
-                      "builder": reference_to(_create(call, SET, random_name("build"), spec, rules.build_seconds))}
+                      "start": inherited, "builder": reference_to(_create(call, SET, random_name("build"), spec, rules.build_seconds))}
 
     def decide(now: Build) -> Object:
         _check_waits(now)

@@ -19,7 +19,7 @@ from pydantic import BaseModel
 from ..._api import Api, Object
 from ..._errors import ApiError
 from . import limits, records
-from .build_plan import Plan
+from .build_plan import Plan, Start
 from .build_rules import Machine
 from .errors import Refusal
 from .tokens import Sealer
@@ -41,6 +41,7 @@ class Content(BaseModel):
     name: str  # of the template
     machine: Machine
     digest: str = ""  # of the build's request, and of what the names in that have meant for its guest
+    start: Start | None = None  # None in a template of 0.8.0 or earlier. A build has only an inherited one until its outcome
 
 
 class Log(BaseModel):
@@ -73,8 +74,20 @@ class Build(Content):
     plan: Plan | None = None
     log: Log | None = None  # the log's last lines, kept from the guest's reboot or capture until there is an outcome
     lines_before_reboot: int = 0  # of the log; 0 until the guest may be rebooted
+    records: int = 0  # of the guest's image after the steps, likewise
     outcome: Outcome | None = None
     is_over: bool = False
+
+    @property
+    def inherits_start(self) -> bool:
+        return bool(self.parent and self.plan and not self.plan.has_start)
+
+    @property
+    def final_start(self) -> Start | None:
+        """That of its template. It needs the plan."""
+        if self.inherits_start or not self.plan or not self.records:
+            return self.start
+        return Start(command=self.plan.start_cmd, ready=self.plan.ready_cmd, records=self.records)
 
 
 class Built(Content):

@@ -42,7 +42,7 @@ def lost_host(case):
     await_next_copy(case)
     expect("only an early copy has uploaded the data", (uploaded > DATA, moved(case, home, "uploaded") - uploaded < DELTA), (True, True))
     expect("bytes that were read back", moved(case, home, "checked") < DELTA, True)
-    expect_in("the plugin's status", "s ago)", plugin(case, "status"))
+    wait("the plugin's status shows a copy that is not overdue", PATIENCE, lambda: "s ago)" in plugin(case, "status"))
 
     user = User(case.cluster, case.namespace)
     for key in ("last-copy", "copy-overdue"):

@@ -3,7 +3,6 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -14,6 +13,10 @@
 #define LOCK_NAME "variables.lock"
 #define SIZE_LINE_BYTES 16
 enum { EXIT_NOT_IN_MEMORY = 71, EXIT_NOT_WRITTEN, EXIT_INCOMPLETE };
+
+static int hex_value(char digit) {
+    return digit <= '9' ? digit - '0' : tolower((unsigned char)digit) - 'a' + 10;
+}
 
 /* These two turn the text into NAME=VALUE in place, and return the next line, or NULL if this one is malformed. */
 static char *decode_export(char *name) {
@@ -45,7 +48,7 @@ static char *decode_comment(char *name) {
         if (byte == '%') {
             if (!isxdigit((unsigned char)text[1]) || !isxdigit((unsigned char)text[2]))
                 return NULL;
-            byte = (char)strtol((char[]){text[1], text[2], '\0'}, NULL, 16);
+            byte = (char)((hex_value(text[1]) * 16) + hex_value(text[2]));
             text += 2;
         }
         if (!byte)

@@ -346,6 +346,9 @@ WantedBy=multi-user.target
 """
 
 
+BOOT_ID = "/proc/sys/kernel/random/boot_id"
+
+
 def builds_end_with_systemd(case):
     tenant, access = harness.start(case, replicas=0), access_of(case)
     allow(case, images=[f"{case.cluster.source_address}/"])
@@ -367,8 +370,9 @@ USER nobody
                ("active\n", box.read("/run/started")))
     build_template(tenant, e2b.Template(file_context_path=folder).from_image(image).set_user("root")
                    .copy("app.service", "/etc/systemd/system/").run_cmd("systemctl enable app"))
-    build_template(tenant, e2b.Template().from_template("app").run_cmd("echo kept > /tmp/file"), "child")
+    build_template(tenant, e2b.Template().from_template("app").run_cmd(f"echo kept > /tmp/file; cat {BOOT_ID} > /tmp/boot"), "child")
     expect("a template, and one from it", output(tenant, "child", report), "systemd\nkept\nstarted\nroot\n")
+    expect("the child has rebooted after its steps", len(set(output(tenant, "child", f"cat /tmp/boot {BOOT_ID}").split())), 2)
     (folder / "Dockerfile").write_text(f"FROM {case.cluster.publish(accounts)[0]}")
     raised(BuildError, "The image has no systemd", build)
 

@@ -94,14 +94,14 @@ await() {
 # The supervisor runs /.cocoon/init when it next starts the pod's command. systemd must not hide or empty /tmp.
 _SYSTEMD = r"""
 start_systemd() {
-    [ "$(cat /proc/1/comm)" != systemd ] || { await_systemd "$1"; return 0; }
     for program in /lib/systemd/systemd /usr/lib/systemd/systemd ''; do [ ! -x "$program" ] || break; done
+    [ -z "$program" ] || [ ! -e /.cocoon/cocoon-guest ] || ln -sf $program /.cocoon/init
+    [ "$(cat /proc/1/comm)" != systemd ] || { await_systemd "$1"; return 0; }
     [ -n "$program" ] || { [ "$1" = warn ] || fail "The image has no systemd; install it with RUN"; return 0; }
     [ -d /sys/fs/cgroup/commands/main ] || { $1 "An image with its own kernel keeps its own init"; return 0; }
     mkdir -p /etc/systemd/system /etc/tmpfiles.d
     [ -e /etc/systemd/system/tmp.mount ] || ln -s /dev/null /etc/systemd/system/tmp.mount
     [ -e /etc/tmpfiles.d/tmp.conf ] || echo 'd /tmp 1777 root root -' >/etc/tmpfiles.d/tmp.conf
-    ln -sf $program /.cocoon/init
     : >"$memory/systemd"
     echo 1 >/sys/fs/cgroup/commands/main/cgroup.kill || :
     for _ in $(seq 60); do
@@ -109,7 +109,7 @@ start_systemd() {
         sleep 1
     done
     if [ -z "$init" ]; then
-        rm /.cocoon/init "$memory/systemd"
+        rm -f /.cocoon/init "$memory/systemd"
         $1 "systemd has not started; it needs a node of 0.7.0 or later"
         return 0
     fi

@@ -146,6 +146,10 @@ def copy(sources: Sequence[str], destination: Word, owner: Word, mode: str) -> s
     return "\n".join([*sources, f"copy {owner} {literal(mode.zfill(5) if mode.isdecimal() else mode)} {destination}"])
 
 
+# A guest that reboots after this starts no init system, so that systemd() can start it as in a new guest.
+UNLINK_INIT = "rm -f /.cocoon/init"
+
+
 def systemd(is_required: bool) -> Step:
     return Step("systemd" if is_required else "systemd, if it is installed", f"start_systemd {'fail' if is_required else 'warn'}")
 

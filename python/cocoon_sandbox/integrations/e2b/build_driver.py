@@ -35,8 +35,6 @@ POLL_SECONDS = 1
 _POLLED_LINES, _KEPT_LINES = 100, 1000
 _OLD_PARENT = ("a build from a template of 0.8.0 or earlier is not rebooted after its steps, so root in a sandbox can find "
                "their output and deleted files; build that template again")
-_SYSTEMD_PARENT = ("a build from a template with systemd is not rebooted after its steps, so root in a sandbox can find their "
-                   "output and deleted files; start from an image to prevent that")
 log = logging.getLogger(__package__)
 
 
@@ -96,12 +94,6 @@ def conclude(store: Store, stored: Stored[Build], outcome: Outcome) -> None:
 def delete_guests(store: Store, build: Build) -> None:
     store.delete("cocoonsets", build.builder)
     store.delete("cocoonclaims", build.holder)
-
-
-async def _has_systemd(builder: Builder) -> bool:
-    with contextlib.suppress(FileNotFoundError):
-        return bool(await builder.stat("/.cocoon/init", user=0))
-    return False
 
 
 def _is_passing(error: Exception) -> bool:
@@ -242,8 +234,6 @@ class Driver:
             warning = "" if await renewal.is_plain(builder) else renewal.OWN_KERNEL
             if not warning and build.inherits_start and not build.start:
                 warning = _OLD_PARENT
-            if not warning and build.parent and await _has_systemd(builder):
-                warning = _SYSTEMD_PARENT
             if not warning and not await renewal.renew(builder, False, deadline):
                 # The server is upgraded before the nodes, and builds must work meanwhile.
                 warning = _OLD_PARENT if build.parent else renewal.OLD_GUEST

@@ -149,7 +149,7 @@ def steps_of(plan: Plan, is_from_build: bool) -> list[Step]:
     """Returns the plan's steps, with the image's preparation before them, and systemd and any start command after
     them. An inherited start command is only a title, since it runs again only after a reboot."""
     tools = "sudo curl git" + (" ss=iproute2" if "ss -" in plan.ready_cmd else "")  # the SDKs' wait for a port
-    found = [Step("the preparation of the image", steps.NOTHING if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
+    found = [Step("the preparation of the image", steps.UNLINK_INIT if is_from_build else f"tools='{tools}'\n{_PREPARE}")]
     for number, instruction in enumerate(plan.steps, 1):
         if (code := _code(instruction)) is None:
             raise Refusal(400, f"step {number}: {instruction.type} with these arguments is not supported; a step is RUN, "

@@ -56,6 +56,7 @@ struct op_cocoonset {
     size_t new_sets_by_namespace;              /* the index of new_sets.c */
     size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
     struct op_slots copies;
+    struct op_turns *failovers, *failover_reads;
     struct op_notes notes;
     struct op_progress progress;
     enum op_pod_resources pod_resources;
@@ -63,6 +64,7 @@ struct op_cocoonset {
     /* Its keys: UIDs of sets that the watch has shown with the finalizer of `--cascade=orphan`. The garbage collector
      * may remove that finalizer before a reconcile reads the set. This memory only ever prevents a deletion. */
     json_t *orphaned_sets;
+    json_t *failover_checks;    /* by UID of the set and pod name: what the read-back of a failover's copy found */
     size_t marked_hibernations; /* index with op_index_marked_by_namespace */
     /* By VM name: until when a create of its pod that has timed out can arrive, in monotonic ns. */
     json_t *late_creates;

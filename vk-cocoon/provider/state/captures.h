@@ -51,6 +51,7 @@ struct vk_capture {
     struct cc_wall latest_save; /* the latest time in a manifest of this guest (ops/save_time.h) */
     struct vk_copy_state copy;
     struct cc_mono copy_turn; /* when the host last started a periodic copy in the pod's namespace */
+    json_t *heritage;         /* of a local fork, until it has taken over its source's copy; NULL = none */
 };
 
 #endif

@@ -75,6 +75,7 @@ static void entry_free(struct vk_entry *entry) {
         entry->provider->options.traffic->unwatch(entry->activity.traffic);
     vk_vm_unref(entry->vm);
     json_decref(entry->capture.next_tries);
+    json_decref(entry->capture.heritage);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(strings); i++)
         free(strings[i]);
     free(entry->command.message);

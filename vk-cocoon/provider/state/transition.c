@@ -115,6 +115,7 @@ void vk_entry_untrack(struct vk_entry *entry) {
     entry->next_eviction_warning = entry->operator_wait_ends = entry->latest_free_at = (struct cc_mono){0};
     vk_text_replace(&entry->pulled_source, NULL);
     json_decref(entry->capture.next_tries);
+    json_decref(entry->capture.heritage);
     entry->capture = (struct vk_capture){0};
     vk_text_replace(&entry->activity.vm_id, NULL);
     vk_text_replace(&entry->activity.published, NULL);

@@ -6,7 +6,9 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/state.h"
 #include "meta/epoch.h"
+#include "meta/pod_reason.h"
 
 #define MILLICORES 1000
 
@@ -125,6 +127,8 @@ struct op_reboot op_reboot_of(const struct cc_cocoonset *set, struct cc_arena *a
                                .has_resized = cc_json_bool(json, "resized"),
                                .snapshot = cc_json_text_dup(json, "snapshot", arena),
                                .known_loss = cc_json_text_dup(json, "knownLoss", arena),
+                               .undo = cc_json_text_dup(json, "undo", arena),
+                               .undo_vm = cc_json_text_dup(json, "undoVM", arena),
                                .history = history_of(cc_json_member(json, "history"), arena)};
 
     for (size_t i = 0; i < CC_ARRAY_LENGTH(STAGES); i++)
@@ -159,6 +163,9 @@ const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid
         STAGES[reboot->stage], "generation", (json_int_t)reboot->generation, "reason", reboot->reason, "message",
         reboot->message, "synced", reboot->is_synced, "resized", reboot->has_resized, "snapshot", reboot->snapshot,
         "previous", previous, "knownLoss", reboot->known_loss, "history", encode_history(&reboot->history));
+
+    cc_json_set_text_nonempty(json, "undo", reboot->undo);
+    cc_json_set_text_nonempty(json, "undoVM", reboot->undo_vm);
     char *text cc_cleanup(cc_free_p) = cc_json_dump(json);
 
     return cc_arena_strdup(arena, text);
@@ -170,4 +177,12 @@ bool op_reboot_is_active(const struct op_reboot *reboot) {
 
 bool op_reboot_is_for_edit(const struct op_reboot *reboot) {
     return cc_text_starts_with(reboot->id, OP_REBOOT_EDIT_PREFIX);
+}
+
+bool op_reboot_boot_is_pending(const struct cc_pod *pod) {
+    const char *digest = cc_pod_annotation(pod, CC_KEY_BOOT_FROM);
+
+    return *digest && cc_text_equal(cc_pod_memory(pod).digest, digest) && !op_pod_may_have_run(pod) &&
+           cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN &&
+           (!*cc_pod_annotation(pod, CC_KEY_BOOTED_FROM) || *cc_pod_annotation(pod, CC_KEY_BOOT_PENDING));
 }

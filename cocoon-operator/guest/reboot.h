@@ -23,8 +23,8 @@ struct op_sizes op_sizes_requested(struct op_sizes present, const struct op_rebo
 
 enum op_reboot_stage {
     OP_REBOOT_NONE,
-    OP_REBOOT_SYNCING,  /* the guest is resumed if it is hibernated, and then asked to sync and hibernate */
-    OP_REBOOT_STOPPING, /* its pod goes once it is hibernated, and a CocoonSnapshot copies its snapshot */
+    OP_REBOOT_SYNCING,  /* the guest runs, gets its images and its undo, and is asked to stop, sync and hibernate */
+    OP_REBOOT_STOPPING, /* its pod goes once it is hibernated */
     OP_REBOOT_BOOTING,  /* a new pod boots that snapshot */
     OP_REBOOT_COMPLETED,
     OP_REBOOT_REFUSED,
@@ -55,6 +55,8 @@ struct op_reboot {
     const char *snapshot;     /* the digest that is booted; "" before OP_REBOOT_BOOTING */
     struct op_sizes previous; /* of the guest before; none for a refused request */
     const char *known_loss;   /* op_loss_key of the main agent when the reboot began; "" = unknown */
+    const char *undo;         /* the CocoonSnapshot of the guest from before its command was stopped; "" = none */
+    const char *undo_vm;      /* the id of the VM for which that has been tried; "" = none */
     struct op_reboot_history history;
 };
 /* OP_REBOOT_NONE if the annotation is absent, malformed or another set's. No string but previous.storage is NULL. */
@@ -63,5 +65,7 @@ const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid
 
 bool op_reboot_is_active(const struct op_reboot *reboot);
 bool op_reboot_is_for_edit(const struct op_reboot *reboot);
+/* Whether the pod is to boot a disk, and its node will still abandon that boot if the pod is deleted. */
+bool op_reboot_boot_is_pending(const struct cc_pod *pod);
 
 #endif

@@ -13,7 +13,16 @@
 /* Of a set: the operator's record of the reboot that it has accepted. */
 #define CC_KEY_REBOOT "cocoonset.cocoonstack.io/reboot"
 
-/* Of a pod, the id of a reboot: the guest is to write its files to its disk before it is saved. */
+/* Of a running pod: a token, a space, and a list for cc_mounts_parse. Its node is to prepare those images, so that the
+ * guest need not be stopped while they are downloaded. */
+#define CC_KEY_PREPARE_REQUEST "vm.cocoonstack.io/prepare-request"
+/* The node's response: the token, followed by a space and the error if it has failed. */
+#define CC_KEY_PREPARE_RESULT "vm.cocoonstack.io/prepare-result"
+/* The label of Nodes whose agent responds to that request (meta/platform.h). */
+#define CC_KEY_PREPARES_MOUNTS "platform.cocoonstack.io/prepares-mounts"
+
+/* Of a pod, the id of a reboot: the guest is to stop its command and write its files to its disk before it is saved. An
+ * agent of 0.8.0 does not stop the command. */
 #define CC_KEY_SYNC_REQUEST "vm.cocoonstack.io/sync-request"
 /* The node's response, which it writes before that save: the id, a space, and one of the three words. */
 #define CC_KEY_SYNC_RESULT "vm.cocoonstack.io/sync-result"
@@ -24,6 +33,9 @@
 #define CC_KEY_BOOT_FROM "vm.cocoonstack.io/boot-from"
 /* The same digest, which the node writes before it boots. An older node resumes the guest, and writes nothing. */
 #define CC_KEY_BOOTED_FROM "vm.cocoonstack.io/booted-from"
+/* Written with it, and removed once the guest has responded. The node keeps the VM only if that removal finds the pod
+ * not terminating, so deleting an unchanged pod that has this key cancels the boot. An agent of 0.8.0 omits it. */
+#define CC_KEY_BOOT_PENDING "vm.cocoonstack.io/boot-pending"
 
 /* The trait of hosts that do both, and its label (meta/platform.h). No snapshot needs it. An older agent removes the
  * label, like that of any trait that it does not offer. */

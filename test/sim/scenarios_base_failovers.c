@@ -814,6 +814,36 @@ CC_YIELDS static void vanished_after_unseen_resume(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The next operator is killed too, as it deletes that VM's pod. The status must have the VM's id by then, in its loss
+ * too, since the pod has gone when a third operator starts. */
+CC_YIELDS static void deleted_after_unseen_resume(struct sim_world *world) {
+    resume_unseen(world);
+    uint64_t memory = base_of(world, "a-0");
+
+    if (world->options->crash_call == 0) /* else the guest may not have resumed yet */
+        cc_memory_registry_drop_tag(world->store, name_of(world, "a-0"), CC_TAG_HIBERNATE);
+    char *vm_id cc_cleanup(cc_free_p) = cc_xstrdup(cc_text_or(sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID), ""));
+
+    fake_kube_fail(world->api,
+                   &(struct fake_kube_fault){.kind = FAKE_KUBE_HANG_AFTER, .method = "DELETE", .path = "/pods/a-0"});
+    size_t host = lose_vm_of(world, "a-0");
+
+    for (int64_t ms = 0; ms < AWAY_MS && sim_pod(world, "a-0") && !sim_is_deleting(sim_pod(world, "a-0"));
+         ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+    stop_operator(world, AWAY_MS / 2);
+    fake_kube_heal(world->api);
+    const json_t *loss =
+        sim_find_by(cc_json_path(sim_set(world, "a"), "status", "stateLosses", NULL), "podName", "a-0");
+
+    expect(world, *vm_id && cc_text_equal(cc_json_text(loss, "vmID"), vm_id),
+           "the loss names the VM that has vanished");
+    sim_sleep(world, AWAY_MS);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    story_delete_set(world);
+}
+
 CC_YIELDS static int stall_base(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
                                 const char *reference, struct cc_err *err) {
     if (op != CC_REGISTRY_PUT_MANIFEST || !cc_text_equal(reference, CC_TAG_BASE))
@@ -1046,6 +1076,7 @@ SIM_SCENARIOS = {
     {"v3-base-unseen-evicted", "a guest is evicted and lost before the operator has seen its resume", 2,
      evicted_after_unseen_resume},
     {"v3-base-unseen-vanished", "its VM vanishes at that point", 2, vanished_after_unseen_resume},
+    {"v3-base-unseen-deleted", "the operator then dies as it deletes the pod", 2, deleted_after_unseen_resume},
     {"v3-base-unwritten", "neither a hibernate nor a rollback can write the base", 2, unwritten_base},
     {"v3-base-of-leftover-tag", "a guest is lost after it has resumed an outdated :hibernate", 2, leftover_tag},
     {"v3-base-of-local-fork", "a local fork that was never hibernated is lost in a drain", 2, local_fork},

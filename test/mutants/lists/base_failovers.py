@@ -77,6 +77,12 @@ MUTANTS = [
         "edits": [(GUESTS, "*shown.digest && cc_pod_has_id_of_lost_vm(pod))", "*shown.digest && false)")],
     },
     {
+        "name": "vanished-vm-is-not-listed",
+        "scenario": "v3-base-unseen-deleted",
+        "why": "the loss of a VM that vanished just after a resume names the VM that the guest had left",
+        "edits": [(OP + "memory/losses.c", "*ret_store |= op_loss_list_resumed_vm(pass, owned->pod);", "(void)0;")],
+    },
+    {
         "name": "base-is-not-read-back",
         "scenario": "v3-deferred-base-failover",
         "why": "a guest waits for ever for a snapshot with a damaged pack",

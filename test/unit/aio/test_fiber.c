@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/alloc.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 
@@ -90,7 +91,7 @@ static void sleeper(void *arg) {
     cc_buf_printf(&trace, "%d@%lld ", ms, (long long)elapsed_ms());
 }
 
-static void sleeps_in_order(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__sleeps_end_in_the_order_of_time) {
     static int times[] = {3600000, 20, 5, 20, 0, -7};
     struct cc_fiber *fibers[CC_ARRAY_LENGTH(times)];
     for (size_t i = 0; i < CC_ARRAY_LENGTH(times); i++)
@@ -99,11 +100,6 @@ static void sleeps_in_order(void *arg CC_UNUSED) {
         cc_fiber_join(fibers[i]);
     trace_expect("0@0 -7@0 5@5 20@20 20@20 3600000@3600000 ");
 }
-
-START_TEST(fiber__sleeps_end_in_the_order_of_time) {
-    cc_test_run_virtual(sleeps_in_order, NULL);
-}
-END_TEST
 
 /* --- cancel and deadlines ---------------------------------------------------------------------------------------- */
 
@@ -136,7 +132,7 @@ static void attempt_main(void *arg) {
     attempt->ended = true;
 }
 
-static void cancel_is_sticky(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__cancel_is_sticky_and_a_shield_ignores_it) {
     struct attempt attempt = {0};
     struct cc_fiber *fiber = start("attempt", attempt_main, &attempt);
     ck_assert_int_eq(cc_sleep_ms(5, NULL), 0);
@@ -154,11 +150,6 @@ static void cancel_is_sticky(void *arg CC_UNUSED) {
     cc_wake(&attempt.wait, "late waker"); /* disarmed: harmless */
 }
 
-START_TEST(fiber__cancel_is_sticky_and_a_shield_ignores_it) {
-    cc_test_run_virtual(cancel_is_sticky, NULL);
-}
-END_TEST
-
 static void interrupted_main(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_sleep_ms(1000, NULL), CC_CANCELED);
     ck_assert_int_eq(cc_sleep_ms(1000, NULL), CC_CANCELED);
@@ -174,7 +165,7 @@ static void interrupted_main(void *arg CC_UNUSED) {
     ck_assert(cc_fiber_is_canceled());
 }
 
-static void interrupt_can_be_cleared(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__an_interrupt_can_be_cleared_and_a_cancel_cannot) {
     struct cc_fiber *fiber = start("interrupted", interrupted_main, NULL);
     ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
     cc_fiber_interrupt(fiber);
@@ -185,12 +176,7 @@ static void interrupt_can_be_cleared(void *arg CC_UNUSED) {
     ck_assert_int_eq(elapsed_ms(), 50);
 }
 
-START_TEST(fiber__an_interrupt_can_be_cleared_and_a_cancel_cannot) {
-    cc_test_run_virtual(interrupt_can_be_cleared, NULL);
-}
-END_TEST
-
-static void canceled_before_it_ran(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__canceled_before_its_first_turn_still_unwinds) {
     struct attempt attempt = {.deadline_ms = 100};
     struct cc_fiber *fiber = start("attempt", attempt_main, &attempt);
     cc_fiber_cancel(fiber);
@@ -199,12 +185,7 @@ static void canceled_before_it_ran(void *arg CC_UNUSED) {
     ck_assert_int_eq(attempt.rc, CC_CANCELED);
 }
 
-START_TEST(fiber__canceled_before_its_first_turn_still_unwinds) {
-    cc_test_run_virtual(canceled_before_it_ran, NULL);
-}
-END_TEST
-
-static void deadline_ends_await(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__deadline_limits_every_await_of_its_scope) {
     struct attempt attempt = {.deadline_ms = 100};
     cc_fiber_join(start("attempt", attempt_main, &attempt));
     ck_assert_int_eq(attempt.rc, CC_TIMEOUT);
@@ -214,11 +195,6 @@ static void deadline_ends_await(void *arg CC_UNUSED) {
     ck_assert(!attempt.saw_canceled);
     ck_assert_int_eq(elapsed_ms(), 110);
 }
-
-START_TEST(fiber__deadline_limits_every_await_of_its_scope) {
-    cc_test_run_virtual(deadline_ends_await, NULL);
-}
-END_TEST
 
 struct racer {
     struct cc_timer timer;
@@ -285,7 +261,7 @@ START_TEST(fiber__races_of_wake_deadline_and_cancel) {
 }
 END_TEST
 
-static void wake_is_remembered(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__a_wake_before_the_await_is_remembered_once) {
     struct cc_wait wait = {0};
     cc_wake(&wait, "early waker");
     cc_wake(&wait, "early waker");
@@ -294,23 +270,13 @@ static void wake_is_remembered(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_await(&wait, "a wake that does not come", NULL), CC_TIMEOUT);
 }
 
-START_TEST(fiber__a_wake_before_the_await_is_remembered_once) {
-    cc_test_run_virtual(wake_is_remembered, NULL);
-}
-END_TEST
-
-static void two_wakers(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__second_waker_aborts) {
     struct cc_wait wait = {0};
     cc_wake(&wait, "first");
     cc_wake(&wait, "second");
 }
 
-START_TEST(fiber__second_waker_aborts) {
-    cc_test_run_virtual(two_wakers, NULL);
-}
-END_TEST
-
-static void scopes_nest(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__scopes_nest_and_a_shield_hides_the_outer_deadline) {
     int64_t start_ns = cc_now_mono().ns;
     ck_assert_int_eq(cc_deadline().ns, INT64_MAX);
     CC_DEADLINE_MS(100);
@@ -330,18 +296,13 @@ static void scopes_nest(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_sleep_ms(0, NULL), CC_TIMEOUT);
 }
 
-START_TEST(fiber__scopes_nest_and_a_shield_hides_the_outer_deadline) {
-    cc_test_run_virtual(scopes_nest, NULL);
-}
-END_TEST
-
 static void shielded_from_cancel(void *arg) {
     CC_SHIELD_MS(1000);
     CC_DEADLINE_MS(500); /* a called function's own deadline keeps the shield */
     *(int *)arg = cc_sleep_ms(100, NULL);
 }
 
-static void shield_covers_inner_scopes(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__shield_covers_scopes_opened_inside_it) {
     int rc = 1;
     struct cc_fiber *fiber = start("shielded", shielded_from_cancel, &rc);
     ck_assert_int_eq(cc_yield(NULL), 0);
@@ -350,11 +311,6 @@ static void shield_covers_inner_scopes(void *arg CC_UNUSED) {
     ck_assert_int_eq(rc, 0);
     ck_assert_int_eq(elapsed_ms(), 100);
 }
-
-START_TEST(fiber__shield_covers_scopes_opened_inside_it) {
-    cc_test_run_virtual(shield_covers_inner_scopes, NULL);
-}
-END_TEST
 
 /* --- join, detach, limits ---------------------------------------------------------------------------------------- */
 
@@ -366,7 +322,7 @@ static void joins_child(void *arg) {
     ck_assert_int_eq(cc_sleep_ms(1, NULL), CC_CANCELED);
 }
 
-static void join_ignores_cancel(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__join_ignores_the_callers_cancellation) {
     bool joined = false;
     struct cc_fiber *parent = start("parent", joins_child, &joined);
     ck_assert_int_eq(cc_sleep_ms(10, NULL), 0);
@@ -378,14 +334,9 @@ static void join_ignores_cancel(void *arg CC_UNUSED) {
     ck_assert_int_eq(elapsed_ms(), 50);
 }
 
-START_TEST(fiber__join_ignores_the_callers_cancellation) {
-    cc_test_run_virtual(join_ignores_cancel, NULL);
-}
-END_TEST
-
 static void ends_at_once(void *arg CC_UNUSED) {}
 
-static void handles_of_ended_fibers(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__handle_outlives_the_fiber) {
     struct cc_fiber *joined = start("joined", ends_at_once, NULL), *detached = start("detached", ends_at_once, NULL);
     ck_assert_int_eq(cc_yield(NULL), 0);
     ck_assert(cc_fiber_is_done(joined) && cc_fiber_is_done(detached));
@@ -398,11 +349,6 @@ static void handles_of_ended_fibers(void *arg CC_UNUSED) {
     cc_fiber_cancel(NULL);
 }
 
-START_TEST(fiber__handle_outlives_the_fiber) {
-    cc_test_run_virtual(handles_of_ended_fibers, NULL);
-}
-END_TEST
-
 #define MANY 5000
 
 static void waits_long(void *arg) {
@@ -413,7 +359,7 @@ static void waits_long(void *arg) {
     *awake += used[1999] >= 0;
 }
 
-static void five_thousand(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__five_thousand_at_once) {
     size_t awake = 0;
     for (size_t i = 0; i < MANY; i++)
         ck_assert(cc_fiber_spawn(cc_loop_current(), "one of many", waits_long, &awake));
@@ -427,11 +373,6 @@ static void five_thousand(void *arg CC_UNUSED) {
     ck_assert_uint_le(cc_fiber_stack_high_water(), CC_FIBER_STACK_BYTES);
 }
 
-START_TEST(fiber__five_thousand_at_once) {
-    cc_test_run_virtual(five_thousand, NULL);
-}
-END_TEST
-
 static __attribute__((noinline)) size_t use_stack(size_t depth) {
     volatile char frame[1024];
     for (size_t i = 0; i < sizeof frame; i += 64)
@@ -444,18 +385,13 @@ static void uses_stack(void *arg) {
     *(size_t *)arg = use_stack(100);
 }
 
-static void high_water(void *arg CC_UNUSED) {
+FIBER_TEST(fiber__measures_the_deepest_stack) {
     size_t odd = 0;
     for (int i = 0; i < 3; i++)
         cc_fiber_join(start("deep", uses_stack, &odd));
     ck_assert_uint_eq(odd, 50);
     ck_assert_uint_gt(cc_fiber_stack_high_water(), 100 * 1024);
 }
-
-START_TEST(fiber__measures_the_deepest_stack) {
-    cc_test_run_virtual(high_water, NULL);
-}
-END_TEST
 
 static void notes_its_page(void *arg) {
     char *frame = __builtin_frame_address(0);
@@ -618,7 +554,7 @@ static void counts_turns(void *arg) {
     }
 }
 
-static void yields_when_due(void *arg CC_UNUSED) {
+REAL_TEST(fiber__busy_loop_lets_others_run_and_meets_its_deadline) {
     int turns = 1;
     struct cc_fiber *worker = start("busy", busy, &turns), *counter = start("counter", counts_turns, &turns);
     cc_fiber_join(worker);
@@ -626,11 +562,6 @@ static void yields_when_due(void *arg CC_UNUSED) {
     ck_assert_int_lt(turns, -2); /* every 2 ms of the busy fiber's 100, fewer on a machine that is busy elsewhere */
     ck_assert_int_gt(turns, -60);
 }
-
-START_TEST(fiber__busy_loop_lets_others_run_and_meets_its_deadline) {
-    cc_test_run(yields_when_due, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

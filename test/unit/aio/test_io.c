@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "aio/signal.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 
@@ -43,7 +44,7 @@ static void writes_stream(void *arg) {
     shutdown(writer->fd, SHUT_WR);
 }
 
-static void stream_goes_through(void *arg CC_UNUSED) {
+REAL_TEST(io__stream_larger_than_the_sockets_buffer) {
     int ends[2];
     open_pair(ends);
     struct writer writer = {ends[1], 1};
@@ -63,11 +64,6 @@ static void stream_goes_through(void *arg CC_UNUSED) {
     free(chunk);
     close_pair(ends);
 }
-
-START_TEST(io__stream_larger_than_the_sockets_buffer) {
-    cc_test_run(stream_goes_through, NULL);
-}
-END_TEST
 
 static void errors_have_codes(void *arg CC_UNUSED) {
     int ends[2];
@@ -97,7 +93,7 @@ START_TEST(io__timeout_end_and_errors) {
 END_TEST
 
 /* Data that is always there must not let a reader outlive its deadline. */
-static void endless_source(void *arg CC_UNUSED) {
+REAL_TEST(io__endless_source_meets_the_deadline) {
     int fd = open("/dev/zero", O_RDONLY | O_CLOEXEC);
     char chunk[4096];
     size_t count;
@@ -109,17 +105,12 @@ static void endless_source(void *arg CC_UNUSED) {
     close(fd);
 }
 
-START_TEST(io__endless_source_meets_the_deadline) {
-    cc_test_run(endless_source, NULL);
-}
-END_TEST
-
 static void waits_on_pair(void *arg) {
     int *ends = arg;
     ends[2] = cc_io_wait(ends[0], CC_IO_READ, NULL);
 }
 
-static void any_of_several(void *arg CC_UNUSED) {
+REAL_TEST(io__wait_for_any_of_several) {
     int a[3], b[2];
     open_pair(a);
     open_pair(b);
@@ -149,11 +140,6 @@ static void any_of_several(void *arg CC_UNUSED) {
     close_pair(a);
     close_pair(b);
 }
-
-START_TEST(io__wait_for_any_of_several) {
-    cc_test_run(any_of_several, NULL);
-}
-END_TEST
 
 /* --- worker pool ------------------------------------------------------------------------------------------------- */
 
@@ -231,16 +217,11 @@ static int works_inline(void *arg, struct cc_err *err) {
     return CC_GONE;
 }
 
-static void work_inline(void *arg CC_UNUSED) {
+FIBER_TEST(pool__runs_inline_on_a_simulated_loop) {
     pid_t thread = 0;
     ck_assert_int_eq(cc_work(works_inline, &thread, NULL), CC_GONE);
     ck_assert_int_eq(thread, getpid());
 }
-
-START_TEST(pool__runs_inline_on_a_simulated_loop) {
-    cc_test_run_virtual(work_inline, NULL);
-}
-END_TEST
 
 /* --- signals ----------------------------------------------------------------------------------------------------- */
 

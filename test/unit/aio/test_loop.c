@@ -7,6 +7,7 @@
 
 #include "aio/fiber.h"
 #include "aio/io.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 
@@ -25,7 +26,7 @@ static void note(struct cc_timer *timer) {
 }
 
 /* Due times with many ties; a third is stopped, a third moved. */
-static void timers_in_order(void *arg CC_UNUSED) {
+FIBER_TEST(loop__timers_fire_in_the_order_of_time_and_start) {
     static struct numbered timers[TIMERS];
     struct cc_loop *loop = cc_loop_current();
     struct cc_mono now = cc_now_mono();
@@ -45,11 +46,6 @@ static void timers_in_order(void *arg CC_UNUSED) {
         ck_assert(a->due.ns < b->due.ns || (a->due.ns == b->due.ns && a->order < b->order));
     }
 }
-
-START_TEST(loop__timers_fire_in_the_order_of_time_and_start) {
-    cc_test_run_virtual(timers_in_order, NULL);
-}
-END_TEST
 
 static struct cc_loop *shared_loop;
 
@@ -82,7 +78,7 @@ static void busy_until(void *arg) {
         ck_assert_int_eq(cc_yield(NULL), 0);
 }
 
-static void descriptor_among_busy_fibers(void *arg CC_UNUSED) {
+REAL_TEST(loop__busy_fibers_starve_neither_descriptors_nor_timers) {
     bool end = false;
     int ends[2];
     ck_assert_int_eq(pipe(ends), 0);
@@ -96,11 +92,6 @@ static void descriptor_among_busy_fibers(void *arg CC_UNUSED) {
     close(ends[0]);
     close(ends[1]);
 }
-
-START_TEST(loop__busy_fibers_starve_neither_descriptors_nor_timers) {
-    cc_test_run(descriptor_among_busy_fibers, NULL);
-}
-END_TEST
 
 static void stops_then_sleeps(void *arg) {
     cc_loop_stop(cc_loop_current());

@@ -13,6 +13,7 @@
 #include "aio/io.h"
 #include "aio/signal.h"
 #include "aio/sync.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 
@@ -45,7 +46,7 @@ static void run_argv(struct result *result, const char *const *argv, const char 
 
 /* --- run --------------------------------------------------------------------------------------------------------- */
 
-static void streams_and_status(void *arg CC_UNUSED) {
+REAL_TEST(process__run_collects_output_and_exit_status) {
     struct result result;
     run_argv(&result, ARGV("sh", "-c", "cat; echo oops >&2; exit 7"), "hello");
     ck_assert_int_eq(result.rc, 0);
@@ -63,12 +64,7 @@ static void streams_and_status(void *arg CC_UNUSED) {
     result_done(&result);
 }
 
-START_TEST(process__run_collects_output_and_exit_status) {
-    cc_test_run(streams_and_status, NULL);
-}
-END_TEST
-
-static void ended_by_signal(void *arg CC_UNUSED) {
+REAL_TEST(process__end_by_a_signal_is_told) {
     struct result result;
     run_argv(&result, ARGV("sh", "-c", "kill -TERM $$"), NULL);
     ck_assert_int_eq(result.rc, 0);
@@ -76,11 +72,6 @@ static void ended_by_signal(void *arg CC_UNUSED) {
     ck_assert_int_eq(result.ended.signal, SIGTERM);
     result_done(&result);
 }
-
-START_TEST(process__end_by_a_signal_is_told) {
-    cc_test_run(ended_by_signal, NULL);
-}
-END_TEST
 
 struct failure {
     const char *program;
@@ -114,7 +105,7 @@ START_TEST(process__program_that_cannot_run) {
 }
 END_TEST
 
-static void large_output(void *arg CC_UNUSED) {
+REAL_TEST(process__output_beyond_the_limit_is_dropped) {
     struct result result;
     run_argv(&result, ARGV("sh", "-c", "head -c 3000000 /dev/zero; head -c 2000000 /dev/zero >&2"), NULL);
     ck_assert_int_eq(result.rc, 0);
@@ -133,11 +124,6 @@ static void large_output(void *arg CC_UNUSED) {
     ck_assert_int_eq(result.ended.status, 0);
     cc_buf_done(&small);
 }
-
-START_TEST(process__output_beyond_the_limit_is_dropped) {
-    cc_test_run(large_output, NULL);
-}
-END_TEST
 
 static void input_is_not_read(void *arg CC_UNUSED) {
     struct cc_buf input;
@@ -187,7 +173,7 @@ static void runs_sleep(void *arg) {
     sleeping->freed = true;
 }
 
-static void canceled_child(void *arg CC_UNUSED) {
+REAL_TEST(process__cancel_kills_and_reaps) {
     struct sleeping sleeping = {0};
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "sleep", runs_sleep, &sleeping);
     while (sleeping.pid == 0)
@@ -199,12 +185,7 @@ static void canceled_child(void *arg CC_UNUSED) {
     ck_assert(!is_alive(sleeping.pid));
 }
 
-START_TEST(process__cancel_kills_and_reaps) {
-    cc_test_run(canceled_child, NULL);
-}
-END_TEST
-
-static void run_past_its_deadline(void *arg CC_UNUSED) {
+REAL_TEST(process__run_is_killed_at_its_deadline) {
     struct result result;
     result_init(&result);
     int64_t start_ns = cc_now_mono().ns;
@@ -221,11 +202,6 @@ static void run_past_its_deadline(void *arg CC_UNUSED) {
     ck_assert_int_eq(waitpid(-1, NULL, WNOHANG), -1);
     result_done(&result);
 }
-
-START_TEST(process__run_is_killed_at_its_deadline) {
-    cc_test_run(run_past_its_deadline, NULL);
-}
-END_TEST
 
 /* --- what the child inherits ------------------------------------------------------------------------------------- */
 
@@ -269,7 +245,7 @@ static int writes_marker(void *ctx CC_UNUSED) {
     return write(1, "hook ", 5) == 5 ? 0 : -1;
 }
 
-static void options_are_honoured(void *arg CC_UNUSED) {
+REAL_TEST(process__environment_hook_and_pipe_size) {
     struct cc_process *process = NULL;
     struct cc_err err = {0};
     int refusal = EPERM;
@@ -305,12 +281,7 @@ static void options_are_honoured(void *arg CC_UNUSED) {
     cc_process_free(NULL);
 }
 
-START_TEST(process__environment_hook_and_pipe_size) {
-    cc_test_run(options_are_honoured, NULL);
-}
-END_TEST
-
-static void descriptors_stay(void *arg CC_UNUSED) {
+REAL_TEST(process__no_descriptor_is_left_behind) {
     struct result result;
     int before = 0;
     for (int i = 0; i < 6; i++) {
@@ -321,11 +292,6 @@ static void descriptors_stay(void *arg CC_UNUSED) {
     }
     ck_assert_int_eq(cc_test_open_fds(), before);
 }
-
-START_TEST(process__no_descriptor_is_left_behind) {
-    cc_test_run(descriptors_stay, NULL);
-}
-END_TEST
 
 static int one_of_many(void *arg, struct cc_err *err) {
     char number[16];
@@ -363,7 +329,7 @@ START_TEST(process__many_children_at_once) {
 }
 END_TEST
 
-static void back_pressure(void *arg CC_UNUSED) {
+REAL_TEST(process__output_waits_for_its_reader) {
     struct cc_process *process = NULL;
     struct cc_process_options options = {.argv = ARGV("sh", "-c", "head -c 1000000 /dev/zero; echo done >&2"),
                                          .out = CC_STDIO_PIPE,
@@ -386,22 +352,12 @@ static void back_pressure(void *arg CC_UNUSED) {
     cc_process_free(process);
 }
 
-START_TEST(process__output_waits_for_its_reader) {
-    cc_test_run(back_pressure, NULL);
-}
-END_TEST
-
-static void not_simulated(void *arg CC_UNUSED) {
+FIBER_TEST(process__needs_a_real_loop) {
     struct result result;
     run_argv(&result, ARGV("true"), NULL);
     ck_assert_int_eq(result.rc, CC_UNSUPPORTED);
     result_done(&result);
 }
-
-START_TEST(process__needs_a_real_loop) {
-    cc_test_run_virtual(not_simulated, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

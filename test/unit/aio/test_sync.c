@@ -6,6 +6,7 @@
 
 #include "aio/for_each.h"
 #include "base/alloc.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 
@@ -55,7 +56,7 @@ static void locks(void *arg) {
     cc_mutex_unlock(locker->mutex);
 }
 
-static void mutex_is_fair(void *arg CC_UNUSED) {
+FIBER_TEST(mutex__first_come_first_served) {
     struct cc_mutex mutex = {0};
     struct locker lockers[] = {{&mutex, "a", 10, 0, 1},
                                {&mutex, "b", 10, 0, 1},
@@ -77,13 +78,8 @@ static void mutex_is_fair(void *arg CC_UNUSED) {
     cc_mutex_unlock(&mutex);
 }
 
-START_TEST(mutex__first_come_first_served) {
-    cc_test_run_virtual(mutex_is_fair, NULL);
-}
-END_TEST
-
 /* The owner unlocks and cancels the one that it thereby woke, at the same instant. */
-static void wake_and_cancel(void *arg CC_UNUSED) {
+FIBER_TEST(mutex__canceled_right_after_its_wake_passes_it_on) {
     struct cc_mutex mutex = {0};
     struct locker lockers[] = {{&mutex, "a", 10, 0, 1}, {&mutex, "b", 10, 0, 1}};
     ck_assert_int_eq(cc_mutex_lock(&mutex, NULL), 0);
@@ -98,29 +94,19 @@ static void wake_and_cancel(void *arg CC_UNUSED) {
     trace_expect("+b -b ");
 }
 
-START_TEST(mutex__canceled_right_after_its_wake_passes_it_on) {
-    cc_test_run_virtual(wake_and_cancel, NULL);
-}
-END_TEST
-
 static void lock_when_canceled(void *arg) {
     struct cc_mutex mutex = {0};
     *(int *)arg = cc_mutex_lock(&mutex, NULL);
     ck_assert_ptr_null(mutex.owner);
 }
 
-static void free_mutex_in_canceled_fiber(void *arg CC_UNUSED) {
+FIBER_TEST(mutex__free_but_the_fiber_is_canceled) {
     int rc = 0;
     struct cc_fiber *fiber = start(lock_when_canceled, &rc);
     cc_fiber_cancel(fiber);
     cc_fiber_join(fiber);
     ck_assert_int_eq(rc, CC_CANCELED);
 }
-
-START_TEST(mutex__free_but_the_fiber_is_canceled) {
-    cc_test_run_virtual(free_mutex_in_canceled_fiber, NULL);
-}
-END_TEST
 
 static void counts_under_lock(void *arg) {
     struct cc_mutex *mutex = ((void **)arg)[0];
@@ -169,7 +155,7 @@ static void takes(void *arg) {
         cc_buf_printf(&trace, "%zu ", taker->count);
 }
 
-static void semaphore_order(void *arg CC_UNUSED) {
+FIBER_TEST(semaphore__first_come_first_served_whatever_the_count) {
     struct cc_semaphore semaphore;
     cc_semaphore_init(&semaphore, 3);
     struct taker takers[] = {
@@ -194,11 +180,6 @@ static void semaphore_order(void *arg CC_UNUSED) {
     ck_assert_uint_eq(semaphore.free, 0);
 }
 
-START_TEST(semaphore__first_come_first_served_whatever_the_count) {
-    cc_test_run_virtual(semaphore_order, NULL);
-}
-END_TEST
-
 /* --- event ------------------------------------------------------------------------------------------------------- */
 
 static void waits_for_event(void *arg) {
@@ -207,7 +188,7 @@ static void waits_for_event(void *arg) {
     cc_buf_puts(&trace, "passed ");
 }
 
-static void event_lets_all_pass(void *arg CC_UNUSED) {
+FIBER_TEST(event__all_waiters_pass_while_it_is_set) {
     struct cc_event event = {0};
     struct cc_fiber *fibers[] = {start(waits_for_event, &event), start(waits_for_event, &event)};
     pause_ms(5);
@@ -225,11 +206,6 @@ static void event_lets_all_pass(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_event_wait(&event, NULL), 0);
     ck_assert_int_eq(cc_event_wait(&event, NULL), 0);
 }
-
-START_TEST(event__all_waiters_pass_while_it_is_set) {
-    cc_test_run_virtual(event_lets_all_pass, NULL);
-}
-END_TEST
 
 /* --- channel ----------------------------------------------------------------------------------------------------- */
 
@@ -289,7 +265,7 @@ static void count_drop(void *item) {
 }
 
 /* An item handed to a receiver that is cancelled in the same instant goes to the next one. */
-static void canceled_receiver(void *arg CC_UNUSED) {
+FIBER_TEST(channel__nothing_is_lost_when_a_receiver_is_canceled) {
     struct cc_channel *channel = cc_channel_new(1, count_drop);
     int one = 1;
     struct party first = {.channel = channel}, second = {.channel = channel};
@@ -306,7 +282,7 @@ static void canceled_receiver(void *arg CC_UNUSED) {
     ck_assert_int_eq(dropped, 0);
 }
 
-static void closed_while_waiting(void *arg CC_UNUSED) {
+FIBER_TEST(channel__close_ends_all_waits_and_drops_what_is_left) {
     struct cc_channel *channel = cc_channel_new(1, count_drop);
     int one = 1, ten = 10;
     ck_assert(cc_channel_try_send(channel, &one));
@@ -327,16 +303,6 @@ static void closed_while_waiting(void *arg CC_UNUSED) {
     cc_channel_free(channel);
     cc_channel_free(NULL);
 }
-
-START_TEST(channel__nothing_is_lost_when_a_receiver_is_canceled) {
-    cc_test_run_virtual(canceled_receiver, NULL);
-}
-END_TEST
-
-START_TEST(channel__close_ends_all_waits_and_drops_what_is_left) {
-    cc_test_run_virtual(closed_while_waiting, NULL);
-}
-END_TEST
 
 /* --- group ------------------------------------------------------------------------------------------------------- */
 
@@ -439,7 +405,7 @@ static void owner_main(void *arg) {
     run_group(&group_cases[0], owner->tasks, &owner->most, &owner->rc, &owner->err);
 }
 
-static void canceled_owner(void *arg CC_UNUSED) {
+FIBER_TEST(group__canceled_owner_cancels_members_and_waits_for_them) {
     struct group_owner owner = {.rc = 1};
     struct cc_fiber *fiber = start(owner_main, &owner);
     pause_ms(25);
@@ -450,11 +416,6 @@ static void canceled_owner(void *arg CC_UNUSED) {
     ck_assert_int_eq(owner.tasks[0].rc, CC_CANCELED);
     ck_assert_int_eq(owner.tasks[3].rc, CC_CANCELED);
 }
-
-START_TEST(group__canceled_owner_cancels_members_and_waits_for_them) {
-    cc_test_run_virtual(canceled_owner, NULL);
-}
-END_TEST
 
 /* --- flights ----------------------------------------------------------------------------------------------------- */
 
@@ -489,7 +450,7 @@ static void calls(void *arg) {
         cc_flights_do(caller->flights, caller->key, caller->limit_ms, flies, result, free_argument, &caller->err);
 }
 
-static void flights_are_shared(void *arg CC_UNUSED) {
+FIBER_TEST(flights__concurrent_calls_share_one_run) {
     struct cc_flights *flights = cc_flights_new(cc_loop_current());
     struct caller callers[] = {{flights, "a", 0, 1, 0, NO_ERROR},
                                {flights, "a", 0, 1, 0, NO_ERROR},
@@ -520,7 +481,7 @@ static void flights_are_shared(void *arg CC_UNUSED) {
     cc_flights_free(NULL);
 }
 
-static void flights_freed_while_flying(void *arg CC_UNUSED) {
+FIBER_TEST(flights__free_cancels_and_waits) {
     struct cc_flights *flights = cc_flights_new(cc_loop_current());
     struct caller caller = {flights, "a", 0, 1, 0, NO_ERROR};
     struct cc_fiber *fiber = start(calls, &caller);
@@ -533,16 +494,6 @@ static void flights_freed_while_flying(void *arg CC_UNUSED) {
     ck_assert_int_eq(freed_arguments, 1);
 }
 
-START_TEST(flights__concurrent_calls_share_one_run) {
-    cc_test_run_virtual(flights_are_shared, NULL);
-}
-END_TEST
-
-START_TEST(flights__free_cancels_and_waits) {
-    cc_test_run_virtual(flights_freed_while_flying, NULL);
-}
-END_TEST
-
 /* Each call takes 10 ms. That of the number in ctx fails after 5 ms. */
 static int visit(void *ctx, size_t number, struct cc_err *err) {
     bool fails = number == *(size_t *)ctx;
@@ -552,7 +503,7 @@ static int visit(void *ctx, size_t number, struct cc_err *err) {
     return fails ? cc_err_set(err, CC_DENIED, "refused") : rc;
 }
 
-static void visit_all(void *arg CC_UNUSED) {
+FIBER_TEST(for_each__keeps_its_limit_and_stops_at_an_error) {
     struct cc_err err = {0};
     struct cc_mono began = cc_now_mono();
     trace_open();
@@ -565,11 +516,6 @@ static void visit_all(void *arg CC_UNUSED) {
     ck_assert_int_eq(cc_for_each(0, 3, visit, &(size_t){0}, &err), 0);
     trace_close();
 }
-
-START_TEST(for_each__keeps_its_limit_and_stops_at_an_error) {
-    cc_test_run_virtual(visit_all, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

@@ -17,6 +17,7 @@
 #include "files/tree.h"
 #include "files/write.h"
 #include "process/trust.h"
+#include "support/runner.h"
 #include "system/io.h"
 
 #define BLOCK CG_TRUST_BEGIN "certificate\n" CG_TRUST_END
@@ -311,9 +312,5 @@ int main(void) {
     tcase_add_test(tcase, attributes__a_record_counts_its_own_length);
     tcase_add_test(tcase, mount_table__malformed_lines_are_refused);
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

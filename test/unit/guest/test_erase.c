@@ -7,6 +7,7 @@
 #include <sys/wait.h>
 
 #include "init/erase.h"
+#include "support/runner.h"
 #include "system/io.h"
 
 #define DISK_BYTES ((size_t)20 << 20)
@@ -107,9 +108,5 @@ int main(void) {
     tcase_add_loop_test(tcase, erase__zeroes_preallocated_blocks, 0, CG_LENGTH(LAYOUTS));
     tcase_add_loop_test(tcase, erase__refuses_another_layout, 0, CG_LENGTH(OTHER_LAYOUTS));
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

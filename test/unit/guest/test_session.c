@@ -9,6 +9,7 @@
 #include "agent/listener.h"
 #include "agent/message.h"
 #include "agent/session.h"
+#include "support/runner.h"
 #include "system/io.h"
 
 #define EXEC_WITH(verb, fields) "{\"type\":\"exec\",\"argv\":[\"" CG_PROGRAM_PATH "\",\"" verb "\"]," fields "}\n"
@@ -161,9 +162,5 @@ int main(void) {
     tcase_add_test(tests, session__ends_when_its_peer_has_gone);
     tcase_add_test(tests, listener__only_the_host_is_a_peer);
     suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_suite_main(suite);
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "files/input.h"
+#include "support/runner.h"
 
 #define FILE_NAME "file"
 
@@ -86,9 +87,5 @@ int main(void) {
     tcase_add_test(tcase, write__a_refused_mode_keeps_the_content);
     tcase_add_test(tcase, entry__a_new_file_is_complete_or_absent);
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

@@ -15,6 +15,7 @@
 #include "base/alloc.h"
 #include "base/text.h"
 #include "http/server_parse.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
 #include "support/runner.h"
@@ -600,8 +601,7 @@ static int other_end(int fd) {
 }
 
 /* A client whose host has died says nothing: only the kernel can find out. */
-static void dead_clients(void *arg) {
-    (void)arg;
+REAL_TEST(server__looks_for_dead_clients) {
     struct cc_http_server *server = cc_http_server_new(cc_loop_current(), NULL);
     ck_assert_int_eq(cc_http_server_listen(server, "127.0.0.1:0", NULL), 0);
     int fd = cc_raw_connect(cc_http_server_port(server)), is_on = 0, idle_s = 0;
@@ -614,10 +614,6 @@ static void dead_clients(void *arg) {
     close(fd);
     cc_http_server_free(server);
 }
-START_TEST(server__looks_for_dead_clients) {
-    cc_test_run(dead_clients, NULL);
-}
-END_TEST
 
 static void log_in(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
                    struct cc_http_server_response *response) {
@@ -810,17 +806,12 @@ START_TEST(server__addresses) {
 }
 END_TEST
 
-static void freed_unused(void *arg CC_UNUSED) {
+FIBER_TEST(server__free_without_use) {
     struct cc_http_server *server = cc_http_server_new(cc_loop_current(), NULL);
     cc_http_server_keep(server, cc_xmalloc(10));
     cc_http_server_free(server);
     cc_http_server_free(NULL);
 }
-
-START_TEST(server__free_without_use) {
-    cc_test_run_virtual(freed_unused, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

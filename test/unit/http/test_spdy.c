@@ -10,6 +10,7 @@
 #include "base/codec.h"
 #include "base/text.h"
 #include "http/spdy_internal.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 /* Bytes of a hex text with blanks. */
@@ -279,9 +280,5 @@ int main(void) {
     tcase_add_loop_test(all, spdy__refuses, 0, CC_ARRAY_LENGTH(bad_frames));
     tcase_add_test(all, spdy__bounds_blocks);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

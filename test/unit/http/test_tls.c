@@ -23,6 +23,7 @@
 #include "http/tls_internal.h"
 #include "http/tls_pinned.h"
 #include "http/tls_server.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
 #include "support/runner.h"
@@ -46,8 +47,7 @@ static char *run_program(const char *input, const char *const *argv) {
     return cc_buf_steal(&out);
 }
 
-static void shows_names(void *arg) {
-    (void)arg;
+REAL_TEST(tls__self_signed_names) {
     struct cc_tls_pair pair;
     ck_assert_int_eq(cc_tls_self_signed("testhost", "10.0.0.1", NOW_S, &pair, NULL), 0);
     const char *const argv[] = {"/usr/bin/openssl", "x509", "-noout", "-text", NULL};
@@ -67,10 +67,6 @@ static void shows_names(void *arg) {
     free(text);
     cc_tls_pair_done(&pair);
 }
-START_TEST(tls__self_signed_names) {
-    cc_test_run(shows_names, NULL);
-}
-END_TEST
 
 START_TEST(tls__self_signed_refuses) {
     struct cc_tls_pair pair;
@@ -177,7 +173,7 @@ static void expect_choice(const struct scene *scene, const char *version, const 
     ck_assert_msg(cc_text_contains(text, choice), "%.3000s", text);
 }
 
-static void prefers_cheap_curve_and_cipher(void *arg CC_UNUSED) {
+REAL_TEST(tls__prefers_cheap_curve_and_cipher) {
     struct scene scene;
     open_scene(&scene, 0);
     expect_choice(&scene, "-tls1_2", "P-521:P-384:P-256", ", 256 bits");
@@ -188,10 +184,6 @@ static void prefers_cheap_curve_and_cipher(void *arg CC_UNUSED) {
         expect_choice(&scene, "-tls1_3", "X25519", "Cipher is TLS_CHACHA20_POLY1305_SHA256");
     close_scene(&scene);
 }
-START_TEST(tls__prefers_cheap_curve_and_cipher) {
-    cc_test_run(prefers_cheap_curve_and_cipher, NULL);
-}
-END_TEST
 
 static size_t held_sends; /* that let the kernel wait for more */
 
@@ -211,7 +203,7 @@ static void three_records(void *ctx CC_UNUSED, const struct cc_http_server_reque
     ck_assert_int_eq(writer.write(writer.ctx, bytes, sizeof bytes, NULL), 0);
 }
 
-static void joins_records(void *arg CC_UNUSED) {
+REAL_TEST(tls__joins_records_of_one_write) {
     struct scene scene;
     open_scene(&scene, 0);
     cc_http_server_route(scene.server, NULL, "/records", three_records, NULL);
@@ -222,10 +214,6 @@ static void joins_records(void *arg CC_UNUSED) {
     ck_assert_uint_eq(held_sends, 2); /* the last record must leave at once */
     close_scene(&scene);
 }
-START_TEST(tls__joins_records_of_one_write) {
-    cc_test_run(joins_records, NULL);
-}
-END_TEST
 
 static char *read_text(const char *path) {
     struct cc_buf text;
@@ -305,8 +293,7 @@ static void assert_answer(struct scene *scene, const char *certificate, const ch
     free(text);
 }
 
-static void identifies(void *arg) {
-    (void)arg;
+REAL_TEST(tls__identifies_clients) {
     struct scene scene;
     open_scene(&scene, 0);
     assert_answer(&scene, NULL, NULL, "nobody");
@@ -325,10 +312,6 @@ static void identifies(void *arg) {
     assert_answer(&scene, scene.client_certificate, scene.client_key, "claimed alice system:masters second");
     close_scene(&scene);
 }
-START_TEST(tls__identifies_clients) {
-    cc_test_run(identifies, NULL);
-}
-END_TEST
 
 static char *text_of(BIO *bio) {
     char *data = NULL;
@@ -364,8 +347,7 @@ static void make_dated_client(struct scene *scene, int64_t start_s, int64_t end_
     EVP_PKEY_free(key);
 }
 
-static void looks_at_dates(void *arg) {
-    (void)arg;
+REAL_TEST(tls__looks_at_dates) {
     static const struct {
         int64_t start_s, end_s;
         const char *expected;
@@ -379,10 +361,6 @@ static void looks_at_dates(void *arg) {
     }
     close_scene(&scene);
 }
-START_TEST(tls__looks_at_dates) {
-    cc_test_run(looks_at_dates, NULL);
-}
-END_TEST
 
 #define CLIENT_USAGE "extendedKeyUsage=clientAuth"
 #define ANY_USAGE "extendedKeyUsage=anyExtendedKeyUsage"
@@ -400,7 +378,7 @@ static char *issue(const char *directory, const char *name, const char *issuer, 
     return run_program(NULL, (const char *const[]){"/bin/sh", "-c", script, NULL});
 }
 
-static void follows_chains(void *arg CC_UNUSED) {
+REAL_TEST(tls__follows_chains) {
     static const char ec[] = "ec -pkeyopt ec_paramgen_curve:P-256";
     static const char damaged[] = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n";
     char directory[] = "/tmp/test-tls-XXXXXX";
@@ -449,12 +427,8 @@ static void follows_chains(void *arg CC_UNUSED) {
     close_scene(&scene);
     free(run_program(NULL, (const char *const[]){"rm", "-r", directory, NULL}));
 }
-START_TEST(tls__follows_chains) {
-    cc_test_run(follows_chains, NULL);
-}
-END_TEST
 
-static void refuses_keys(void *arg CC_UNUSED) {
+REAL_TEST(tls__refuses_weak_and_unknown_keys) {
     static const char *const rows[][2] = {{"rsa:1024", "has 1024 bits; use at least 2048"},
                                           {"ed25519", "RSA or ECDSA"}};
     char directory[] = "/tmp/test-tls-XXXXXX";
@@ -471,10 +445,6 @@ static void refuses_keys(void *arg CC_UNUSED) {
     cc_tls_server_free(tls);
     free(run_program(NULL, (const char *const[]){"rm", "-r", directory, NULL}));
 }
-START_TEST(tls__refuses_weak_and_unknown_keys) {
-    cc_test_run(refuses_keys, NULL);
-}
-END_TEST
 
 /* Repeats a call of the test's own client until its socket lets it through. */
 static int await_client(SSL *ssl, int (*call)(SSL *ssl)) {
@@ -582,24 +552,20 @@ static size_t count_refusals(const struct scene *scene, size_t hellos) {
     return total / alert_bytes;
 }
 
-static void limits_messages_without_data(void *arg CC_UNUSED) {
+REAL_TEST(tls__limits_records_without_data) {
     struct scene scene;
     open_scene(&scene, 0);
     ck_assert_uint_ge(count_refusals(&scene, 10), 10);
     ck_assert_uint_le(count_refusals(&scene, 4096), 64);
     close_scene(&scene);
 }
-START_TEST(tls__limits_records_without_data) {
-    cc_test_run(limits_messages_without_data, NULL);
-}
-END_TEST
 
 static bool trusts_any_key(void *ctx CC_UNUSED, const char *fingerprint CC_UNUSED) {
     return true;
 }
 
 /* mbedTLS knows no key updates, and ends the connection at the first. The server with pinned keys takes them. */
-static void limits_key_updates(void *arg CC_UNUSED) {
+REAL_TEST(tls__limits_key_updates) {
     struct scene scene = {.server = cc_http_server_new(cc_loop_current(), NULL)};
     struct cc_tls_pinned *pinned = NULL;
     ck_assert_int_eq(cc_tls_pinned_new(trusts_any_key, NULL, &pinned, NULL), 0);
@@ -613,10 +579,6 @@ static void limits_key_updates(void *arg CC_UNUSED) {
     cc_http_server_free(scene.server);
     cc_tls_pinned_free(pinned);
 }
-START_TEST(tls__limits_key_updates) {
-    cc_test_run(limits_key_updates, NULL);
-}
-END_TEST
 
 /* Whether the server still waits for the rest of a handshake after its hello and so many warnings. */
 static bool waits_after_warnings(const struct scene *scene, int warnings) {
@@ -640,19 +602,15 @@ static bool waits_after_warnings(const struct scene *scene, int warnings) {
     return rc == CC_TIMEOUT;
 }
 
-static void limits_warnings(void *arg CC_UNUSED) {
+REAL_TEST(tls__limits_warnings_in_a_handshake) {
     struct scene scene;
     open_scene(&scene, 0);
     ck_assert(waits_after_warnings(&scene, 10));
     ck_assert(!waits_after_warnings(&scene, 100));
     close_scene(&scene);
 }
-START_TEST(tls__limits_warnings_in_a_handshake) {
-    cc_test_run(limits_warnings, NULL);
-}
-END_TEST
 
-static void gives_no_session(void *arg CC_UNUSED) {
+REAL_TEST(tls__gives_no_ticket) {
     struct scene scene;
     open_scene(&scene, 0);
     for (int version = TLS1_2_VERSION; version <= TLS1_3_VERSION; version++) {
@@ -665,14 +623,9 @@ static void gives_no_session(void *arg CC_UNUSED) {
     }
     close_scene(&scene);
 }
-START_TEST(tls__gives_no_ticket) {
-    cc_test_run(gives_no_session, NULL);
-}
-END_TEST
 
 /* Records that are torn, too long, or no handshake: the connection ends, and the next client is served. */
-static void endures_garbage(void *arg) {
-    (void)arg;
+REAL_TEST(tls__endures_garbage) {
     static const struct {
         const char *bytes;
         size_t count;
@@ -704,13 +657,8 @@ static void endures_garbage(void *arg) {
         ck_assert_int_eq(cc_sleep_ms(1, NULL), 0);
     close_scene(&scene);
 }
-START_TEST(tls__endures_garbage) {
-    cc_test_run(endures_garbage, NULL);
-}
-END_TEST
 
-static void replaces_pair(void *arg) {
-    (void)arg;
+REAL_TEST(tls__replaces_pair) {
     struct scene scene;
     open_scene(&scene, 0);
     assert_answer(&scene, NULL, NULL, "nobody");
@@ -725,10 +673,6 @@ static void replaces_pair(void *arg) {
     assert_answer(&scene, NULL, NULL, "nobody");
     close_scene(&scene);
 }
-START_TEST(tls__replaces_pair) {
-    cc_test_run(replaces_pair, NULL);
-}
-END_TEST
 
 static void log_in(void *ctx CC_UNUSED, const struct cc_http_server_request *request CC_UNUSED,
                    struct cc_http_server_response *response) {
@@ -743,7 +687,7 @@ static void expect_no_answer(int fd) {
     close(fd);
 }
 
-static void turns_away(void *arg CC_UNUSED) {
+REAL_TEST(tls__turns_away) {
     static const char request[] = "GET /login HTTP/1.1\r\nHost: x\r\n\r\n";
     struct scene scene;
     open_scene(&scene, 1);
@@ -768,10 +712,6 @@ static void turns_away(void *arg CC_UNUSED) {
     assert_answer(&scene, NULL, NULL, "nobody");
     close_scene(&scene);
 }
-START_TEST(tls__turns_away) {
-    cc_test_run(turns_away, NULL);
-}
-END_TEST
 
 /* s_client refuses when nothing of its offer suits the server. suite NULL = its default offer. */
 static bool connects_with(struct scene *scene, const char *version, const char *suite) {
@@ -789,8 +729,7 @@ static bool connects_with(struct scene *scene, const char *version, const char *
     return result.status == 0;
 }
 
-static void refuses_weak(void *arg) {
-    (void)arg;
+REAL_TEST(tls__refuses_weak_offers) {
     struct scene scene;
     open_scene(&scene, 0);
     ck_assert(connects_with(&scene, "-tls1_2", NULL));
@@ -805,10 +744,6 @@ static void refuses_weak(void *arg) {
     ck_assert(!connects_with(&scene, "-tls1_3", "TLS_AES_128_CCM_8_SHA256"));
     close_scene(&scene);
 }
-START_TEST(tls__refuses_weak_offers) {
-    cc_test_run(refuses_weak, NULL);
-}
-END_TEST
 
 /* --- other clients --- */
 
@@ -927,8 +862,7 @@ END_TEST
 /* --- upgrades, in clear text
  * -------------------------------------------------------------------------------------------- */
 
-static void upgrades(void *arg) {
-    (void)arg;
+REAL_TEST(server__upgrades) {
     struct cc_http_server *server = cc_http_server_new(cc_loop_current(), NULL);
     cc_http_server_route(server, NULL, "/echo", echo, NULL);
     ck_assert_int_eq(cc_http_server_listen(server, "127.0.0.1:0", NULL), 0);
@@ -947,10 +881,6 @@ static void upgrades(void *arg) {
     cc_buf_done(&answer);
     cc_http_server_free(server);
 }
-START_TEST(server__upgrades) {
-    cc_test_run(upgrades, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *all = tcase_create("all");

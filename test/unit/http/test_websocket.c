@@ -8,6 +8,7 @@
 #include "base/alloc.h"
 #include "base/buf.h"
 #include "base/text.h"
+#include "support/runner.h"
 
 /* A client's frame: masked. */
 static void put_frame(struct cc_buf *wire, unsigned first, const void *bytes, size_t count) {
@@ -137,9 +138,5 @@ int main(void) {
     tcase_add_test(all, websocket__long_frames);
     tcase_add_loop_test(all, websocket__refuses, 0, CC_ARRAY_LENGTH(bad));
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "support/image/fixture.h"
+#include "support/runner.h"
 
 #define KERNEL "boot/vmlinuz-6 boot/initrd.img-6"
 #define FIXTURE(config, script)                                                                                        \
@@ -188,9 +189,5 @@ int main(void) {
     tcase_add_test(tests, merge__limits_count_all_layers);
     tcase_add_test(tests, merge__faults_of_the_host_are_not_the_images);
     suite_add_tcase(suite, tests);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? EXIT_FAILURE : EXIT_SUCCESS;
+    return cc_test_suite_main(suite);
 }

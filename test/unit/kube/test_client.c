@@ -6,7 +6,7 @@
 #include "base/json.h"
 #include "kube/client.h"
 #include "support/fake_kube.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/observed.h"
 #include "support/runner.h"
 #include "support/vectors.h"
@@ -39,14 +39,6 @@ static json_t *parse(const char *single_quoted) {
     free(text);
     return json;
 }
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 FIBER_TEST(client__reads_and_writes_objects) {
     struct world w = world_new();

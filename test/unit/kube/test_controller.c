@@ -7,18 +7,10 @@
 #include "base/text.h"
 #include "kube/work_queue.h"
 #include "obs/log.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/observed.h"
 #include "support/runner.h"
 #include "support/vectors.h"
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 struct world {
     struct cc_work_queue *queue;

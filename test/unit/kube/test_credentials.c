@@ -10,17 +10,9 @@
 #include "base/text.h"
 #include "http/tls_server.h"
 #include "kube/credentials.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 #include "support/vectors.h"
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 struct world {
     char folder[64], token[128], certificate[128], key[128];

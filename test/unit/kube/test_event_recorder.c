@@ -9,17 +9,9 @@
 #include "kube/event_recorder.h"
 #include "obs/log.h"
 #include "support/fake_kube.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 #include "support/vectors.h"
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 static const struct cc_kube_resource sets = {"cocoonset.cocoonstack.io/v1", "CocoonSet", "cocoonsets", true, NULL};
 static const struct cc_kube_resource nodes = {"v1", "Node", "nodes", false, NULL};

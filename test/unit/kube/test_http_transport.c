@@ -19,7 +19,7 @@
 #include "kube/client.h"
 #include "kube/http_transport.h"
 #include "support/fake_http.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 
 static const struct cc_kube_resource pods = {"v1", "Pod", "pods", true, NULL};
@@ -75,14 +75,6 @@ static void world_close(struct world *w) {
     fake_http_stop(w->server);
     cc_arena_done(&w->config.arena);
 }
-
-#define REAL_TEST(name)                                                                                                \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run(name##_body, NULL);                                                                                \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 static const struct cc_kube_resource leases = {"coordination.k8s.io/v1", "Lease", "leases", true, NULL};
 static const struct cc_kube_ref pod_ref = {&pods, "ns", "a", NULL};

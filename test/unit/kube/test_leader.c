@@ -8,21 +8,13 @@
 #include "base/text.h"
 #include "kube/leader.h"
 #include "support/fake_kube.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/observed.h"
 #include "support/runner.h"
 #include "support/vectors.h"
 
 #define NAME "cocoon-operator.cocoonset.cocoonstack.io"
 #define LEASE "leases", "cocoon-system", NAME
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 struct candidate {
     struct cc_kube kube;

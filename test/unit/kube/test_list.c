@@ -6,17 +6,9 @@
 #include "base/json.h"
 #include "kube/client.h"
 #include "support/fake_kube.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 #include "support/widget.h"
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 static const struct cc_kube_resource pods = {"v1", "Pod", "pods", true, NULL};
 

@@ -8,18 +8,10 @@
 #include "kube/watch_cache.h"
 #include "obs/log.h"
 #include "support/fake_kube.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 #include "support/vectors.h"
 #include "support/widget.h"
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 /* What the handler saw, as text: "+a=1! ~a=1>2 -a=2", '!' = initial. */
 struct world {

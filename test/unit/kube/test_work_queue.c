@@ -5,17 +5,9 @@
 
 #include "aio/fiber.h"
 #include "kube/work_queue_internal.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 #include "support/vectors.h"
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg);                                                                                \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 static struct cc_work_queue *queue_new(void) {
     return cc_work_queue_new(cc_loop_current(), &(struct cc_work_queue_options){.name = "test"});

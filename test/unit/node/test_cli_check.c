@@ -13,7 +13,7 @@
 #include "runtime/cli_platform.h"
 #include "runtime/cli_records.h"
 #include "support/fake_kube.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/cocoon_script.h"
 #include "support/runner.h"
 
@@ -89,10 +89,9 @@ static const char *condition(const char *type, const char *field) {
     return "";
 }
 
-static void checks(void *arg) {
+REAL_TEST(check__node_says_what_cocoon_lacks) {
     struct vk_cli_check check = {.cli = cli, .binary = "/bin/cocoon"};
 
-    (void)arg;
     publish(&check, "help");
     ck_assert_str_eq(condition("Ready", "status"), "True");
     ck_assert_str_eq(condition("VMHibernateAvailable", "status"), "Unknown");
@@ -132,12 +131,7 @@ static void checks(void *arg) {
     ck_assert_str_eq(condition("VMHibernateAvailable", "reason"), "DisabledBySetting");
 }
 
-START_TEST(check__node_says_what_cocoon_lacks) {
-    cc_test_run(checks, NULL);
-}
-END_TEST
-
-static void fails_in_its_jail(void *arg) {
+REAL_TEST(check__node_says_why_cocoon_qemu_does_not_run) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct fake_kube *fake = fake_kube_new(cc_loop_current());
     const struct cc_kube kube = {.transport = fake_kube_transport(fake)};
@@ -145,7 +139,6 @@ static void fails_in_its_jail(void *arg) {
     struct vk_qemu_check qemu = {.cli_check = &check, .kube = &kube, .node = "n", .requires_kvm = true};
     static const char script[] = "#!/bin/sh\necho 'Error: mount a root: Permission denied' >&2; exit 1\n";
 
-    (void)arg;
     ck_assert_int_eq(cc_file_replace(cocoon_script_path("cocoon"), script, strlen(script), 0755, NULL), 0);
     vk_cli_check_run(&check);
     struct vk_node_condition found = vk_qemu_check_run(&qemu, "/", &arena);
@@ -155,15 +148,10 @@ static void fails_in_its_jail(void *arg) {
     fake_kube_free(fake);
 }
 
-START_TEST(check__node_says_why_cocoon_qemu_does_not_run) {
-    cc_test_run(fails_in_its_jail, NULL);
-}
-END_TEST
-
 #define DESCRIPTION "{\"version\":\"v1\",\"hypervisor\":\"qemu-tcg\",\"platform\":\"qemu-tcg,boots-disks\"}"
 
 /* Without the trait, an edit of a guest's size would rebuild it. */
-static void keeps_the_traits(void *arg CC_UNUSED) {
+REAL_TEST(check__a_failed_description_keeps_the_traits) {
     static const char *const outputs[] = {"", "Usage:", "{\"hypervisor\":\"qemu-tcg\"}",
                                           "{\"hypervisor\":\"qemu-tcg\",\"platform\":\"\"}"};
     struct vk_cli_features features;
@@ -182,12 +170,7 @@ static void keeps_the_traits(void *arg CC_UNUSED) {
     }
 }
 
-START_TEST(check__a_failed_description_keeps_the_traits) {
-    cc_test_run(keeps_the_traits, NULL);
-}
-END_TEST
-
-static void names_the_remedy_for_cpu_limits(void *arg CC_UNUSED) {
+REAL_TEST(check__each_runtime_has_its_remedy_for_cpu_limits) {
     struct vk_cli_check check = {.cli = cli, .binary = "/bin/cocoon"};
     const struct vk_runtime runtime = vk_cocoon_cli_port(cli);
     struct cc_err of_cli = {0}, of_qemu = {0};
@@ -200,11 +183,6 @@ static void names_the_remedy_for_cpu_limits(void *arg CC_UNUSED) {
     ck_assert_int_eq(vk_runtime_require(&runtime, VK_FEATURE_CPU_LIMITS, &of_qemu), CC_UNSUPPORTED);
     ck_assert_msg(cc_text_contains(of_qemu.msg, "cgroup v2"), "%s", of_qemu.msg);
 }
-
-START_TEST(check__each_runtime_has_its_remedy_for_cpu_limits) {
-    cc_test_run(names_the_remedy_for_cpu_limits, NULL);
-}
-END_TEST
 
 #define RUN "vm run --output json --name a "
 #define IMAGE "--password RANDOM i\n"
@@ -223,8 +201,7 @@ static void expect_run(const char *default_network, const char *network, const c
     ck_assert_str_eq(cocoon_script_read("log"), calls);
 }
 
-static void chooses_the_network(void *arg) {
-    (void)arg;
+REAL_TEST(check__default_network) {
     expect_run("", "", RECORD(RUNNING), 0, RUN IMAGE);
     expect_run("vms", "", RECORD(RUNNING), 0, RUN "--network vms " IMAGE);
     expect_run("vms", "own", RECORD(RUNNING), 0, RUN "--network own " IMAGE);
@@ -236,11 +213,6 @@ static void chooses_the_network(void *arg) {
     expect_run("auto", "", "exit 1", CC_IO, RUN "--network cocoon-dhcp " IMAGE);
 }
 
-START_TEST(check__default_network) {
-    cc_test_run(chooses_the_network, NULL);
-}
-END_TEST
-
 static void expect_console(const char *script, const char *wanted) {
     char *path cc_cleanup(cc_free_p) = NULL;
 
@@ -249,20 +221,14 @@ static void expect_console(const char *script, const char *wanted) {
     ck_assert_str_eq(path, wanted);
 }
 
-static void finds_the_console(void *arg) {
+REAL_TEST(check__console_path) {
     char *through_init cc_cleanup(cc_free_p) = vk_host_path(&(struct vk_host_namespaces_options){0}, "/dev/pts/3");
 
-    (void)arg;
     expect_console(RECORD(RUNNING ",\"console_path\":\"/dev/pts/3\""), "/dev/pts/3");
     expect_console(RECORD(RUNNING), "");
     expect_console(RECORD("\"state\":\"stopped\",\"console_path\":\"/dev/pts/3\""), "");
     ck_assert_str_eq(through_init, "/proc/1/ns/../root/dev/pts/3");
 }
-
-START_TEST(check__console_path) {
-    cc_test_run(finds_the_console, NULL);
-}
-END_TEST
 
 START_TEST(check__hypervisor_names_only_a_pty) {
     static const struct {
@@ -291,7 +257,7 @@ static struct vk_runtime checked_runtime(const char *lacks, const char *script) 
     return vk_cocoon_cli_port(cli);
 }
 
-static void refuses_without_a_call(void *arg) {
+REAL_TEST(check__missing_feature_is_refused) {
     struct vk_runtime runtime = checked_runtime("net reconcile-stale-create --from-dir", "exit 0");
     const struct vk_clone_options from_dir = {.name = "a", .from_dir = "/d", .nics = -1};
     const struct vk_clone_options with_nic = {.name = "a", .snapshot = "s", .nics = 1};
@@ -299,7 +265,6 @@ static void refuses_without_a_call(void *arg) {
     const struct vk_vm *vm = NULL;
     struct cc_err err;
 
-    (void)arg;
     ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &from_dir, &vm, NULL), CC_UNSUPPORTED);
     ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &with_nic, &vm, NULL), CC_UNSUPPORTED);
     ck_assert_int_eq(runtime.ops->resize_nics(runtime.ctx, "A1", 0, NULL), CC_UNSUPPORTED);
@@ -308,18 +273,12 @@ static void refuses_without_a_call(void *arg) {
     ck_assert_str_eq(cocoon_script_read("log"), "");
 }
 
-START_TEST(check__missing_feature_is_refused) {
-    cc_test_run(refuses_without_a_call, NULL);
-}
-END_TEST
-
-static void sends_input(void *arg) {
+REAL_TEST(check__input_survives_an_upgrade_between_checks) {
     const struct vk_exec_options options = {
         .vm_id = "A1", .argv = (const char *[]){"cat"}, .argc = 1, .input = "text", .input_bytes = 4};
     struct vk_runtime runtime = checked_runtime("-i", "cat >>$D/log");
     int exit_code;
 
-    (void)arg;
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &exit_code, NULL), 0);
     ck_assert_str_eq(cocoon_script_read("log"), "vm exec A1 -- cat\ntext");
     cocoon_script_write("", "cat >>$D/log");
@@ -327,28 +286,17 @@ static void sends_input(void *arg) {
     ck_assert_str_eq(cocoon_script_read("log"), "vm exec -i A1 -- cat\ntext");
 }
 
-START_TEST(check__input_survives_an_upgrade_between_checks) {
-    cc_test_run(sends_input, NULL);
-}
-END_TEST
-
-static void inspects_a_clone(void *arg) {
+REAL_TEST(check__clone_has_its_pid_after_a_failed_inspect) {
     const struct vk_clone_options options = {.name = "a", .snapshot = "s", .nics = -1};
     struct vk_runtime runtime =
         checked_runtime("", "[ $2 = clone ] && { echo '{\"id\":\"A1\",\"pid\":0," RUNNING "}'; exit; }; "
                             "mkdir $D/failed && exit 1; " RECORD(RUNNING));
     const struct vk_vm *vm = NULL;
 
-    (void)arg;
     ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &options, &vm, NULL), 0);
     ck_assert_int_eq(vm->pid, 7);
     vk_vm_unref(vm);
 }
-
-START_TEST(check__clone_has_its_pid_after_a_failed_inspect) {
-    cc_test_run(inspects_a_clone, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("check");

@@ -2,6 +2,7 @@
 #include <check.h>
 
 #include "dns/route.h"
+#include "support/runner.h"
 
 #define BYTES(literal) literal, sizeof(literal) - 1
 /* The response with ID 7 to a query for the addresses of "x". */
@@ -113,9 +114,5 @@ int main(void) {
     tcase_add_test(tcase, dns__names_in_records_are_expanded);
     tcase_add_loop_test(tcase, dns__routes, 0, CC_ARRAY_LENGTH(routes));
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

@@ -12,6 +12,7 @@
 #include "base/text.h"
 #include "dns/resolver.h"
 #include "support/fiber_test.h"
+#include "support/runner.h"
 
 #define POD "search cocoon-node.svc.k.local svc.k.local k.local bad..name Corp.Example.\nnameserver 10.96.0.10\n"
 #define HOST "#nameserver 192.0.2.9\nnameserver\nnameserver ::1\nnameserver\t 192.0.2.1\r\nnameserver 192.0.2.2 # last"
@@ -258,9 +259,5 @@ int main(void) {
     tcase_add_test(tcase, dns_servers__the_search_passes_an_empty_response);
     tcase_add_test(tcase, dns_servers__a_silent_cluster_is_passed_over_until_it_responds);
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

@@ -6,6 +6,7 @@
 
 #include "aio/process.h"
 #include "base/text.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
 #include "support/runner.h"
@@ -124,10 +125,9 @@ START_TEST(host_check__names_a_missing_option_until_it_is_there) {
 }
 END_TEST
 
-static void correct_weight(void *arg) {
+REAL_TEST(host_check__corrects_the_weight_of_the_guests) {
     char root[] = "/tmp/cocoon-host-check-XXXXXX";
 
-    (void)arg;
     ck_assert_ptr_nonnull(mkdtemp(root));
     struct vk_host_check check = {
         .root = root, .cli = "/bin/cocoon", .search_path = "", .cni_directory = "/cni", .slice = root};
@@ -140,11 +140,6 @@ static void correct_weight(void *arg) {
     }
     shell(root, "rm -r \"$0\"", "");
 }
-
-START_TEST(host_check__corrects_the_weight_of_the_guests) {
-    cc_test_run(correct_weight, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

@@ -11,11 +11,11 @@
 #include "base/alloc.h"
 #include "base/file.h"
 #include "images/merger.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/privileges.h"
 #include "support/runner.h"
 
-static void leaves_the_cgroup(void *arg CC_UNUSED) {
+REAL_TEST(images_merger__leaves_the_cgroup) {
     /* It fails unless it has been added to the cgroup, which lies beside its boot layer. */
     static const char script[] = "#!/bin/sh\n[ -s \"${2%/*}/cocoon.slice/vk-cocoon-cli.scope/cgroup.procs\" ]\n";
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
@@ -41,11 +41,6 @@ static void leaves_the_cgroup(void *arg CC_UNUSED) {
     }
     ck_assert(unlink(program) == 0 && unlink(boot_layer) == 0 && rmdir(directory) == 0);
 }
-
-START_TEST(images_merger__leaves_the_cgroup) {
-    cc_test_run(leaves_the_cgroup, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("images_merger");

@@ -22,9 +22,11 @@
 #include "kubelet/logs.h"
 #include "kubelet/session.h"
 #include "obs/log.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/node/kubelet_world.h"
 #include "support/raw_http.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define AUTHORIZED "Host: x\r\nAuthorization: Bearer admin\r\n"
@@ -93,8 +95,7 @@ static void assert_answer(struct scene *scene, const char *line, const char *hea
 /* --- routes
  * ----------------------------------------------------------------------------------------------------------- */
 
-static void routes(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__routes) {
     struct scene scene;
     open_scene(&scene);
     scene.world.pod_list =
@@ -126,15 +127,10 @@ static void routes(void *arg) {
     assert_answer(&scene, "POST /attach/ns/stranger/agent?output=1", AUTHORIZED, 404, "stranger");
     close_scene(&scene);
 }
-START_TEST(kubelet__routes) {
-    cc_test_run(routes, NULL);
-}
-END_TEST
 
 /* Who a connection's client is was settled by its handshake: one that came before we knew the authorities of clients
  * stays nobody's, and kube-apiserver would use it again and again. */
-static void strangers_leave(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__strangers_leave) {
     static const char stranger[] = "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n",
                       weak[] = "GET /healthz HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer weak\r\n\r\n";
     struct scene scene;
@@ -152,10 +148,6 @@ static void strangers_leave(void *arg) {
     cc_buf_done(&answer);
     close_scene(&scene);
 }
-START_TEST(kubelet__strangers_leave) {
-    cc_test_run(strangers_leave, NULL);
-}
-END_TEST
 
 /* --- logs
  * ------------------------------------------------------------------------------------------------------------- */
@@ -259,8 +251,7 @@ START_TEST(kubelet__log_since) {
 }
 END_TEST
 
-static void logs_since(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__logs_since) {
     struct scene scene;
     open_scene(&scene);
     scene.world.vms[0]->pid = getpid();
@@ -280,13 +271,8 @@ static void logs_since(void *arg) {
     assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?timestamps=true", AUTHORIZED, 400, "--timestamps");
     close_scene(&scene);
 }
-START_TEST(kubelet__logs_since) {
-    cc_test_run(logs_since, NULL);
-}
-END_TEST
 
-static void logs(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__logs) {
     struct scene scene;
     open_scene(&scene);
     scene.world.log_text = "one\ntwo\n";
@@ -301,14 +287,9 @@ static void logs(void *arg) {
                   "\r\n5\r\none\nt\r\n0\r\n");
     close_scene(&scene);
 }
-START_TEST(kubelet__logs) {
-    cc_test_run(logs, NULL);
-}
-END_TEST
 
 /* A follower that goes is noticed though the log says nothing new; one that stays gets what comes. */
-static void follows(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__logs_follow) {
     static const char request[] = "GET /containerLogs/ns/demo-0/agent?follow=true HTTP/1.1\r\n" AUTHORIZED "\r\n";
     struct scene scene;
     struct cc_buf goes, stays;
@@ -331,14 +312,9 @@ static void follows(void *arg) {
     cc_buf_done(&stays);
     close_scene(&scene);
 }
-START_TEST(kubelet__logs_follow) {
-    cc_test_run(follows, NULL);
-}
-END_TEST
 
 /* A log that is longer than what was asked for first: what is older does not come after it. */
-static void follows_the_end(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__logs_follow_the_end) {
     static const char request[] =
         "GET /containerLogs/ns/demo-0/agent?follow=true&tailLines=2 HTTP/1.1\r\n" AUTHORIZED "\r\n";
     struct scene scene;
@@ -356,14 +332,9 @@ static void follows_the_end(void *arg) {
     cc_buf_done(&seen);
     close_scene(&scene);
 }
-START_TEST(kubelet__logs_follow_the_end) {
-    cc_test_run(follows_the_end, NULL);
-}
-END_TEST
 
 /* One look that fails is no end of the log. */
-static void follows_on(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__logs_follow_on) {
     static const char request[] = "GET /containerLogs/ns/demo-0/agent?follow=true HTTP/1.1\r\n" AUTHORIZED "\r\n";
     struct scene scene;
     struct cc_buf seen;
@@ -383,13 +354,8 @@ static void follows_on(void *arg) {
     cc_buf_done(&seen);
     close_scene(&scene);
 }
-START_TEST(kubelet__logs_follow_on) {
-    cc_test_run(follows_on, NULL);
-}
-END_TEST
 
-static void bad_logs(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__bad_logs) {
     struct scene scene;
     open_scene(&scene);
     assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent?tailLines=-1", AUTHORIZED, 400, "tailLines");
@@ -404,16 +370,11 @@ static void bad_logs(void *arg) {
     assert_answer(&scene, "GET /containerLogs/ns/demo-0/agent", AUTHORIZED, 500, "no log of VM0");
     close_scene(&scene);
 }
-START_TEST(kubelet__bad_logs) {
-    cc_test_run(bad_logs, NULL);
-}
-END_TEST
 
 /* --- exec: refusals
  * ----------------------------------------------------------------------------------------------------- */
 
-static void refusals(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_refusals) {
     struct scene scene;
     open_scene(&scene);
     assert_answer(&scene, "POST /exec/ns/demo-0/agent?command=true", AUTHORIZED SPDY V4, 400, "at least one");
@@ -439,10 +400,6 @@ static void refusals(void *arg) {
     ck_assert_uint_eq(scene.world.exec_calls, 0);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_refusals) {
-    cc_test_run(refusals, NULL);
-}
-END_TEST
 
 START_TEST(kubelet__status_json) {
     char *text = vk_session_status_json(0, NULL);
@@ -543,8 +500,7 @@ static void client_close(struct client *client) {
 
 /* A client that is stopped in the middle of its input resets its streams, and closes some time later: what it sent is
  * not the whole, and must not pass for it. */
-static void exec_gives_up(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_gives_up) {
     static const char *const input[] = {"error", "stdin", "stdout", NULL};
     struct scene scene;
     struct client client;
@@ -569,14 +525,9 @@ static void exec_gives_up(void *arg) {
     free(query);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_gives_up) {
-    cc_test_run(exec_gives_up, NULL);
-}
-END_TEST
 
 /* Behind a slow line the end of the output is still under way when the command has long ended. */
-static void exec_slow_reader(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_slow_reader) {
     static const char *const output[] = {"error", "stdout", NULL};
     struct scene scene;
     struct client client;
@@ -595,13 +546,8 @@ static void exec_slow_reader(void *arg) {
     client_close(&client);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_slow_reader) {
-    cc_test_run(exec_slow_reader, NULL);
-}
-END_TEST
 
-static void exec_spdy(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_spdy) {
     struct scene scene;
     struct client client;
     open_scene(&scene);
@@ -636,13 +582,8 @@ static void exec_spdy(void *arg) {
     client_close(&client);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_spdy) {
-    cc_test_run(exec_spdy, NULL);
-}
-END_TEST
 
-static void exec_words(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_words) {
     struct scene scene;
     struct client client;
     static const char *const output[] = {"error", "stdout", NULL};
@@ -657,13 +598,8 @@ static void exec_words(void *arg) {
     client_close(&client);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_words) {
-    cc_test_run(exec_words, NULL);
-}
-END_TEST
 
-static void exec_without_vm(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_without_vm) {
     struct scene scene;
     struct client client;
     static const char *const output[] = {"error", "stdout", NULL};
@@ -693,14 +629,9 @@ static void exec_without_vm(void *arg) {
     ck_assert_uint_eq(scene.world.exec_calls, 0);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_without_vm) {
-    cc_test_run(exec_without_vm, NULL);
-}
-END_TEST
 
 /* Before v4 the status is a text; a terminal has one output and a stream of sizes. */
-static void exec_v3_tty(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_v3_tty) {
     struct scene scene;
     struct client client;
     static const char *const streams[] = {"error", "stdin", "stdout", "unknown", "resize", NULL};
@@ -716,10 +647,6 @@ static void exec_v3_tty(void *arg) {
     client_close(&client);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_v3_tty) {
-    cc_test_run(exec_v3_tty, NULL);
-}
-END_TEST
 
 static void close_main(void *scene) {
     close_scene(scene);
@@ -780,8 +707,7 @@ END_TEST
 
 /* More input than is kept, a command that takes none of it, and then the client goes: nothing may wait for the command.
  */
-static void exec_abandoned(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_abandoned) {
     struct scene scene;
     struct client client;
     static const char *const streams[] = {"error", "stdin", "stdout", NULL};
@@ -806,10 +732,6 @@ static void exec_abandoned(void *arg) {
     ck_assert_int_le(cc_mono_diff_ms(cc_now_mono(), start), 9000);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_abandoned) {
-    cc_test_run(exec_abandoned, NULL);
-}
-END_TEST
 
 /* --- attach ----------------------------------------------------------------------------------------------------- */
 
@@ -847,8 +769,7 @@ static int accept_console(int listener) {
     return fd;
 }
 
-static void attaches(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__attaches) {
     struct scene scene;
     struct client client;
     char bytes[64] = "";
@@ -888,13 +809,8 @@ static void attaches(void *arg) {
     close_console(&scene, listener);
     close_scene(&scene);
 }
-START_TEST(kubelet__attaches) {
-    cc_test_run(attaches, NULL);
-}
-END_TEST
 
-static void attaches_to_a_pty(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__attaches_to_a_pty) {
     struct scene scene;
     struct client client;
     char bytes[64] = "", path[64];
@@ -926,10 +842,6 @@ static void attaches_to_a_pty(void *arg) {
     client_close(&client);
     close_scene(&scene);
 }
-START_TEST(kubelet__attaches_to_a_pty) {
-    cc_test_run(attaches_to_a_pty, NULL);
-}
-END_TEST
 
 /* --- exec over WebSocket
  * ------------------------------------------------------------------------------------------------ */
@@ -962,8 +874,7 @@ static bool holds(const struct cc_buf *buf, const char *bytes, size_t count) {
     return memmem(buf->data, buf->len, bytes, count) != NULL;
 }
 
-static void exec_websocket(void *arg) {
-    (void)arg;
+REAL_TEST(kubelet__exec_websocket) {
     struct scene scene;
     struct cc_buf answer;
     open_scene(&scene);
@@ -1005,10 +916,6 @@ static void exec_websocket(void *arg) {
     cc_buf_done(&answer);
     close_scene(&scene);
 }
-START_TEST(kubelet__exec_websocket) {
-    cc_test_run(exec_websocket, NULL);
-}
-END_TEST
 
 static void drop_record(void *ctx, enum cc_log_level level, const char *message, const struct cc_log_field *fields,
                         size_t count) {
@@ -1047,9 +954,5 @@ int main(void) {
     tcase_add_test(all, kubelet__attaches_to_a_pty);
     tcase_add_test(all, kubelet__exec_abandoned);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

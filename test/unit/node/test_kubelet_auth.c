@@ -10,8 +10,9 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "http/server_parse.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/kubelet_world.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 static const struct {
@@ -72,8 +73,7 @@ static int check(struct cc_logins *auth, const char *method, const char *path, c
     return status;
 }
 
-static void decides(void *arg) {
-    (void)arg;
+FIBER_TEST(auth__decides) {
     struct kubelet_world world;
     kubelet_world_open(&world);
     struct cc_logins *auth = cc_logins_new(&world.kube);
@@ -105,13 +105,8 @@ static void decides(void *arg) {
     cc_logins_free(auth);
     kubelet_world_close(&world);
 }
-START_TEST(auth__decides) {
-    cc_test_run_virtual(decides, NULL);
-}
-END_TEST
 
-static void asks_precisely(void *arg) {
-    (void)arg;
+FIBER_TEST(auth__asks_precisely) {
     struct kubelet_world world;
     kubelet_world_open(&world);
     struct cc_logins *auth = cc_logins_new(&world.kube);
@@ -146,13 +141,8 @@ static void asks_precisely(void *arg) {
     cc_logins_free(auth);
     kubelet_world_close(&world);
 }
-START_TEST(auth__asks_precisely) {
-    cc_test_run_virtual(asks_precisely, NULL);
-}
-END_TEST
 
-static void caches(void *arg) {
-    (void)arg;
+FIBER_TEST(auth__caches) {
     struct kubelet_world world;
     kubelet_world_open(&world);
     struct cc_logins *auth = cc_logins_new(&world.kube);
@@ -202,10 +192,6 @@ static void caches(void *arg) {
     cc_logins_free(auth);
     kubelet_world_close(&world);
 }
-START_TEST(auth__caches) {
-    cc_test_run_virtual(caches, NULL);
-}
-END_TEST
 
 int main(void) {
     Suite *suite = suite_create("kubelet auth");
@@ -216,9 +202,5 @@ int main(void) {
     tcase_add_test(all, auth__asks_precisely);
     tcase_add_test(all, auth__caches);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

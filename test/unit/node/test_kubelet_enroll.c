@@ -19,8 +19,9 @@
 #include "base/text.h"
 #include "http/tls_server.h"
 #include "kubelet/serving.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/kubelet_world.h"
+#include "support/runner.h"
 
 #define NOW_S INT64_C(1788091200)
 #define YEAR_S (INT64_C(365) * 86400)
@@ -149,8 +150,7 @@ static void check_request(const struct scene *scene) {
     X509_REQ_free(request);
 }
 
-static void asks(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__asks_once) {
     struct scene scene;
     scene_open(&scene);
     ck_assert_ptr_null(vk_enroll_pair(scene.enroll, NOW_S));
@@ -189,14 +189,9 @@ static void asks(void *arg) {
     ck_assert_ptr_null(vk_enroll_pair(scene.enroll, NOW_S + 40));
     scene_close(&scene);
 }
-START_TEST(enroll__asks_once) {
-    cc_test_run_virtual(asks, NULL);
-}
-END_TEST
 
 /* A crash at any point between making the request and keeping the certificate. */
-static void restarts(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__goes_on_after_a_restart) {
     struct scene scene;
     scene_open(&scene);
     step(&scene, NOW_S);
@@ -212,14 +207,9 @@ static void restarts(void *arg) {
     free(name);
     scene_close(&scene);
 }
-START_TEST(enroll__goes_on_after_a_restart) {
-    cc_test_run_virtual(restarts, NULL);
-}
-END_TEST
 
 /* A request for the address that the host had before: its certificate would be of no use. */
-static void moves(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__asks_anew_for_another_address) {
     struct scene scene;
     scene_open(&scene);
     step(&scene, NOW_S);
@@ -236,13 +226,8 @@ static void moves(void *arg) {
     free(name);
     scene_close(&scene);
 }
-START_TEST(enroll__asks_anew_for_another_address) {
-    cc_test_run_virtual(moves, NULL);
-}
-END_TEST
 
-static void renews(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__renews) {
     struct scene scene;
     struct cc_err err = {0};
     scene_open(&scene);
@@ -286,13 +271,8 @@ static void renews(void *arg) {
     free(first);
     scene_close(&scene);
 }
-START_TEST(enroll__renews) {
-    cc_test_run_virtual(renews, NULL);
-}
-END_TEST
 
-static void is_refused(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__is_refused) {
     struct scene scene;
     struct cc_err err = {0};
     static const char *const types[] = {"Denied", "Failed"};
@@ -325,14 +305,9 @@ static void is_refused(void *arg) {
     ck_assert_ptr_null(vk_enroll_request_name(scene.enroll));
     scene_close(&scene);
 }
-START_TEST(enroll__is_refused) {
-    cc_test_run_virtual(is_refused, NULL);
-}
-END_TEST
 
 /* The cluster sweeps requests that wait too long. */
-static void is_swept(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__asks_again_when_swept) {
     struct scene scene;
     scene_open(&scene);
     step(&scene, NOW_S);
@@ -346,10 +321,6 @@ static void is_swept(void *arg) {
     free(name);
     scene_close(&scene);
 }
-START_TEST(enroll__asks_again_when_swept) {
-    cc_test_run_virtual(is_swept, NULL);
-}
-END_TEST
 
 static void expect_useless(struct scene *scene, int64_t now, const char *part) {
     struct cc_err err = {0};
@@ -360,8 +331,7 @@ static void expect_useless(struct scene *scene, int64_t now, const char *part) {
     scene->world.signing_status = NULL;
 }
 
-static void is_useless(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__takes_nothing_useless) {
     struct scene scene;
     static const char *const texts[] = {"no certificate", "a\0b", "-----BEGIN CERTIFICATE-----\nAAAA\n"};
     int64_t now = NOW_S;
@@ -399,14 +369,9 @@ static void is_useless(void *arg) {
     ck_assert_ptr_nonnull(vk_enroll_request_name(scene.enroll));
     scene_close(&scene);
 }
-START_TEST(enroll__takes_nothing_useless) {
-    cc_test_run_virtual(is_useless, NULL);
-}
-END_TEST
 
 /* A node name as long as names may be: the limits of X.509 names are not Kubernetes'. */
-static void is_long(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__long_node_name) {
     struct scene scene;
     char name[254];
     scene_open(&scene);
@@ -423,14 +388,9 @@ static void is_long(void *arg) {
     ck_assert_ptr_nonnull(vk_enroll_pair(scene.enroll, NOW_S));
     scene_close(&scene);
 }
-START_TEST(enroll__long_node_name) {
-    cc_test_run_virtual(is_long, NULL);
-}
-END_TEST
 
 /* The whole: self-signed, issued, self-signed again when nobody renews, and a file before everything. */
-static void serves(void *arg) {
-    (void)arg;
+FIBER_TEST(enroll__serves) {
     struct scene scene;
     struct vk_serving *serving = NULL;
     char certificate[96], key[96];
@@ -472,10 +432,6 @@ static void serves(void *arg) {
     unlink(key);
     scene_close(&scene);
 }
-START_TEST(enroll__serves) {
-    cc_test_run_virtual(serves, NULL);
-}
-END_TEST
 
 int main(void) {
     Suite *suite = suite_create("kubelet enroll");
@@ -491,9 +447,5 @@ int main(void) {
     tcase_add_test(all, enroll__long_node_name);
     tcase_add_test(all, enroll__serves);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

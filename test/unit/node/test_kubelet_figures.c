@@ -15,9 +15,10 @@
 #include "base/text.h"
 #include "http/server_internal.h"
 #include "kubelet/stats.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/kubelet_world.h"
 #include "support/observed.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define STAT_LINE "1234 (a (b) c) R 1 1 1 0 -1 4194560 100 0 0 0 250 150 0 0 20 0 4 0 12345 999424 512 1"
@@ -148,8 +149,7 @@ static void assert_has(const char *text, const char *part) {
     ck_assert_msg(cc_text_contains(text, part), "no '%s' in '%s'", part, text);
 }
 
-static void renders(void *arg) {
-    (void)arg;
+REAL_TEST(figures__renders) {
     struct machine machine;
     machine_open(&machine);
     char *summary = serve(&machine, true), *resource = serve(&machine, false);
@@ -182,13 +182,8 @@ static void renders(void *arg) {
     free(resource);
     machine_close(&machine);
 }
-START_TEST(figures__renders) {
-    cc_test_run(renders, NULL);
-}
-END_TEST
 
-static void shares(void *arg) {
-    (void)arg;
+REAL_TEST(figures__shares_samples) {
     struct machine machine;
     machine_open(&machine);
     struct vk_sample *first = vk_figures_sample(machine.figures);
@@ -207,10 +202,6 @@ static void shares(void *arg) {
     vk_sample_unref(third);
     machine_close(&machine);
 }
-START_TEST(figures__shares_samples) {
-    cc_test_run(shares, NULL);
-}
-END_TEST
 
 static long long allocated(const struct machine *machine, const char *path) {
     struct stat status;
@@ -234,8 +225,7 @@ static double rate_of(const char *first, const char *second, const char *line) {
     return (values[1] - values[0]) / (times[1] - times[0]);
 }
 
-static void top(void *arg) {
-    (void)arg;
+REAL_TEST(figures__top) {
     struct machine machine;
     machine_open(&machine);
     char *first = serve(&machine, false);
@@ -258,14 +248,9 @@ static void top(void *arg) {
     free(second);
     machine_close(&machine);
 }
-START_TEST(figures__top) {
-    cc_test_run(top, NULL);
-}
-END_TEST
 
 /* The figures of a macOS guest come from its process and its own disk. */
-static void macos(void *arg) {
-    (void)arg;
+REAL_TEST(figures__macos) {
     struct machine machine;
     machine_open(&machine);
     char disk[80];
@@ -282,14 +267,9 @@ static void macos(void *arg) {
     vk_sample_unref(sample);
     machine_close(&machine);
 }
-START_TEST(figures__macos) {
-    cc_test_run(macos, NULL);
-}
-END_TEST
 
 /* A confined QEMU has a network namespace without its tap. */
-static void confined(void *arg) {
-    (void)arg;
+REAL_TEST(figures__confined_qemu) {
     struct machine machine;
     machine_open(&machine);
     put_file(&machine, "proc/77/net/dev", "  lo: 0 0 0 0 0 0 0 0 0 0\n");
@@ -301,13 +281,8 @@ static void confined(void *arg) {
     vk_sample_unref(sample);
     machine_close(&machine);
 }
-START_TEST(figures__confined_qemu) {
-    cc_test_run(confined, NULL);
-}
-END_TEST
 
-static void exports(void *arg) {
-    (void)arg;
+REAL_TEST(figures__exports) {
     struct machine machine;
     struct cc_buf text;
     machine_open(&machine);
@@ -345,10 +320,6 @@ static void exports(void *arg) {
     machine_close(&machine);
     cc_metrics_free(metrics);
 }
-START_TEST(figures__exports) {
-    cc_test_run(exports, NULL);
-}
-END_TEST
 
 int main(void) {
     Suite *suite = suite_create("kubelet figures");
@@ -363,9 +334,5 @@ int main(void) {
     tcase_add_test(all, figures__confined_qemu);
     tcase_add_test(all, figures__exports);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

@@ -19,9 +19,11 @@
 #include "kubelet/kubelet.h"
 #include "kubelet/port_forward_internal.h"
 #include "obs/log.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/node/kubelet_world.h"
 #include "support/raw_http.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define HEADERS "Host: x\r\nAuthorization: Bearer admin\r\nConnection: close, Upgrade\r\nUpgrade: SPDY/3.1\r\n"
@@ -161,8 +163,7 @@ static size_t tls_records_of_largest_frame(const struct cc_buf *frames) {
     return (largest + 16383) / 16384;
 }
 
-static void copies(void *arg) {
-    (void)arg;
+REAL_TEST(forward__copies) {
     struct scene scene;
     char bytes[100];
     open_scene(&scene);
@@ -189,14 +190,9 @@ static void copies(void *arg) {
     ck_assert_uint_eq(scene.data[1].len + scene.data[5].len, 0); /* a text would end the session */
     close_scene(&scene);
 }
-START_TEST(forward__copies) {
-    cc_test_run(copies, NULL);
-}
-END_TEST
 
 /* Old clients send no request id. */
-static void pairs_by_stream(void *arg) {
-    (void)arg;
+REAL_TEST(forward__pairs_by_stream) {
     struct scene scene;
     open_scene(&scene);
     open_pair(&scene, 1, scene.guest_port, NULL);
@@ -207,13 +203,8 @@ static void pairs_by_stream(void *arg) {
     ck_assert_str_eq(scene.data[3].data, "x");
     close_scene(&scene);
 }
-START_TEST(forward__pairs_by_stream) {
-    cc_test_run(pairs_by_stream, NULL);
-}
-END_TEST
 
-static void refuses(void *arg) {
-    (void)arg;
+REAL_TEST(forward__refuses) {
     static const char *const ports[] = {"", "abc", "-1", "0", "65536", "80 "};
     struct scene scene;
     open_scene(&scene);
@@ -241,13 +232,8 @@ static void refuses(void *arg) {
     ck_assert(cc_text_contains(scene.data[stream + 6].data, "pod ns/demo-0 has no live VM"));
     close_scene(&scene);
 }
-START_TEST(forward__refuses) {
-    cc_test_run(refuses, NULL);
-}
-END_TEST
 
-static void resets(void *arg) {
-    (void)arg;
+REAL_TEST(forward__resets) {
     struct scene scene;
     struct cc_buf wire;
     char byte;
@@ -280,10 +266,6 @@ static void resets(void *arg) {
     close(guest);
     close_scene(&scene);
 }
-START_TEST(forward__resets) {
-    cc_test_run(resets, NULL);
-}
-END_TEST
 
 static void drop_record(void *ctx, enum cc_log_level level, const char *message, const struct cc_log_field *fields,
                         size_t count) {
@@ -300,8 +282,7 @@ static size_t descriptors(void) {
 }
 
 /* A guest that takes nothing, and then the client goes: the session must not wait for the guest. */
-static void is_abandoned(void *arg) {
-    (void)arg;
+REAL_TEST(forward__is_abandoned) {
     struct scene scene;
     struct cc_buf wire;
     size_t before = descriptors();
@@ -334,10 +315,6 @@ static void is_abandoned(void *arg) {
     close_scene(&scene);
     ck_assert_uint_eq(descriptors(), before);
 }
-START_TEST(forward__is_abandoned) {
-    cc_test_run(is_abandoned, NULL);
-}
-END_TEST
 
 /* The guest sends until nobody takes any more: a frame is under way then, and the client has a part of it. */
 static void fill(int guest) {
@@ -355,8 +332,7 @@ static void say_two(void *scene) {
 }
 
 /* A download is given up that the client was slow to take: its other connections go on. */
-static void resets_under_way(void *arg) {
-    (void)arg;
+REAL_TEST(forward__resets_under_way) {
     struct scene scene;
     struct cc_buf wire;
     open_scene(&scene);
@@ -376,14 +352,9 @@ static void resets_under_way(void *arg) {
     close(first);
     close_scene(&scene);
 }
-START_TEST(forward__resets_under_way) {
-    cc_test_run(resets_under_way, NULL);
-}
-END_TEST
 
 /* A connection that ends while the client is busy with another: it hears of that when it reads on. */
-static void ends_behind_another(void *arg) {
-    (void)arg;
+REAL_TEST(forward__ends_behind_another) {
     struct scene scene;
     open_scene(&scene);
     open_pair(&scene, 1, scene.guest_port, "0");
@@ -399,18 +370,13 @@ static void ends_behind_another(void *arg) {
     read_until(&scene, 1);
     close_scene(&scene);
 }
-START_TEST(forward__ends_behind_another) {
-    cc_test_run(ends_behind_another, NULL);
-}
-END_TEST
 
 static void close_main(void *scene) {
     close_scene(scene);
 }
 
 /* The agent stops: each connection ends with a text that makes the client say why. */
-static void stops(void *arg) {
-    (void)arg;
+REAL_TEST(forward__stops) {
     struct scene scene;
     open_scene(&scene);
     open_pair(&scene, 1, scene.guest_port, "0");
@@ -429,10 +395,6 @@ static void stops(void *arg) {
     cc_buf_done(&client->data[1]); /* the client's copy has grown */
     free(client);
 }
-START_TEST(forward__stops) {
-    cc_test_run(stops, NULL);
-}
-END_TEST
 
 /* --- WebSocket
  * -------------------------------------------------------------------------------------------------------- */
@@ -492,8 +454,7 @@ static void expect_close(int fd) {
     ck_assert_mem_eq(bytes, "\x88\x02\x03\xe8", 4);
 }
 
-static void over_websocket(void *arg) {
-    (void)arg;
+REAL_TEST(forward__over_websocket) {
     struct scene scene;
     char query[64], bytes[100];
     open_scene(&scene);
@@ -531,14 +492,9 @@ static void over_websocket(void *arg) {
     close(fd);
     close_scene(&scene);
 }
-START_TEST(forward__over_websocket) {
-    cc_test_run(over_websocket, NULL);
-}
-END_TEST
 
 /* The guest has ended when the client has read the start of what it said. */
-static void websocket_slow_reader(void *arg) {
-    (void)arg;
+REAL_TEST(forward__websocket_slow_reader) {
     struct scene scene;
     char query[64], *zeroes = cc_xcalloc(1, 900000);
     struct cc_buf seen;
@@ -565,13 +521,8 @@ static void websocket_slow_reader(void *arg) {
     cc_buf_done(&seen);
     close_scene(&scene);
 }
-START_TEST(forward__websocket_slow_reader) {
-    cc_test_run(websocket_slow_reader, NULL);
-}
-END_TEST
 
-static void websocket_refuses(void *arg) {
-    (void)arg;
+REAL_TEST(forward__websocket_refuses) {
     static const char *const queries[] = {"",          "port=",      "port=0",  "port=80,",
                                           "port=80,x", "port=65536", "port=-1", "ports=80"};
     struct scene scene;
@@ -587,14 +538,9 @@ static void websocket_refuses(void *arg) {
     close(open_websocket(&scene, "port=80", "Sec-WebSocket-Protocol: portforward.k8s.io", 403));
     close_scene(&scene);
 }
-START_TEST(forward__websocket_refuses) {
-    cc_test_run(websocket_refuses, NULL);
-}
-END_TEST
 
 /* The client goes in the middle. */
-static void websocket_gone(void *arg) {
-    (void)arg;
+REAL_TEST(forward__websocket_gone) {
     struct scene scene;
     char query[64], byte;
     size_t count = 1;
@@ -607,10 +553,6 @@ static void websocket_gone(void *arg) {
     close(guest);
     close_scene(&scene);
 }
-START_TEST(forward__websocket_gone) {
-    cc_test_run(websocket_gone, NULL);
-}
-END_TEST
 
 static int open_session(struct scene *scene, const char *namespace, int status) {
     char *request cc_cleanup(cc_free_p) = cc_xasprintf("POST /portForward/%s/demo-0 HTTP/1.1\r\n" HEADERS
@@ -647,7 +589,7 @@ START_TEST(forward__leaves_sessions_to_others) {
 }
 END_TEST
 
-static void leaves_connections_to_others(void *arg CC_UNUSED) {
+REAL_TEST(forward__leaves_connections_to_others) {
     struct vk_forward_shares shares = {.all.free = 8};
     struct vk_forward own = {
         .shares = &shares, .target = &(struct vk_session_target){"u", "ns", "p", "", ""}, .is_gone = true};
@@ -662,10 +604,6 @@ static void leaves_connections_to_others(void *arg CC_UNUSED) {
     ck_assert_int_eq(shares.all.free, 8);
     ck_assert_ptr_null(shares.all.taken);
 }
-START_TEST(forward__leaves_connections_to_others) {
-    cc_test_run(leaves_connections_to_others, NULL);
-}
-END_TEST
 
 int main(void) {
     cc_signal_setup();
@@ -688,9 +626,5 @@ int main(void) {
     tcase_add_test(all, forward__leaves_sessions_to_others);
     tcase_add_test(all, forward__leaves_connections_to_others);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

@@ -12,8 +12,9 @@
 #include "base/file.h"
 #include "base/text.h"
 #include "obs/log.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/kubelet_world.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 #define NOW_S INT64_C(1788091200)
@@ -74,8 +75,7 @@ static int load(struct folder *folder, const char *authorities, struct vk_servin
     return vk_serving_new(cc_loop_current(), &options, NOW_S, ret, err);
 }
 
-static void chooses(void *arg) {
-    (void)arg;
+FIBER_TEST(serving__chooses) {
     struct folder folder;
     struct vk_serving *serving = NULL;
     struct cc_err err = {0};
@@ -103,13 +103,8 @@ static void chooses(void *arg) {
     ck_assert(cc_text_contains(err.msg, "VK_TLS_CERT"));
     folder_close(&folder);
 }
-START_TEST(serving__chooses) {
-    cc_test_run_virtual(chooses, NULL);
-}
-END_TEST
 
-static void reloads(void *arg) {
-    (void)arg;
+FIBER_TEST(serving__reloads) {
     struct folder folder;
     struct vk_serving *serving = NULL;
     folder_open(&folder);
@@ -129,13 +124,8 @@ static void reloads(void *arg) {
     vk_serving_free(serving);
     folder_close(&folder);
 }
-START_TEST(serving__reloads) {
-    cc_test_run_virtual(reloads, NULL);
-}
-END_TEST
 
-static void finds_authorities(void *arg) {
-    (void)arg;
+FIBER_TEST(serving__finds_authorities) {
     struct folder folder;
     struct vk_serving *serving = NULL;
     struct cc_err err = {0};
@@ -167,14 +157,9 @@ static void finds_authorities(void *arg) {
     cc_tls_pair_done(&authority);
     folder_close(&folder);
 }
-START_TEST(serving__finds_authorities) {
-    cc_test_run_virtual(finds_authorities, NULL);
-}
-END_TEST
 
 /* The loop complains once, not every ten seconds. */
-static void watches(void *arg) {
-    (void)arg;
+FIBER_TEST(serving__watches) {
     struct folder folder;
     struct vk_serving *serving = NULL;
     folder_open(&folder);
@@ -188,10 +173,6 @@ static void watches(void *arg) {
     vk_serving_free(serving);
     folder_close(&folder);
 }
-START_TEST(serving__watches) {
-    cc_test_run_virtual(watches, NULL);
-}
-END_TEST
 
 int main(void) {
     Suite *suite = suite_create("kubelet serving");
@@ -202,9 +183,5 @@ int main(void) {
     tcase_add_test(all, serving__finds_authorities);
     tcase_add_test(all, serving__watches);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

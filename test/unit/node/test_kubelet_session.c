@@ -11,7 +11,8 @@
 #include "http/server_internal.h"
 #include "http/spdy.h"
 #include "kubelet/spdy_link.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
+#include "support/runner.h"
 
 #define HEAD "POST /exec HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\n"
 #define SPDY HEAD "Upgrade: SPDY/3.1\r\nX-Stream-Protocol-Version: v4.channel.k8s.io\r\n\r\n"
@@ -142,8 +143,7 @@ static void assert_lived(const struct client *client, int64_t ms) {
 /* --- silence --------------------------------------------------------------------------------------------------------
  */
 
-static void falls_silent(void *arg) {
-    (void)arg;
+FIBER_TEST(session__falls_silent) {
     static const char spdy_ping[] = "\x80\x03\x00\x06\x00\x00\x00\x04\x00\x00\x00\x01";
     static const char websocket_ping[] = "\x89\x80\x01\x02\x03\x04";
     struct client client;
@@ -168,13 +168,8 @@ static void falls_silent(void *arg) {
         client_close(&client);
     }
 }
-START_TEST(session__falls_silent) {
-    cc_test_run_virtual(falls_silent, NULL);
-}
-END_TEST
 
-static void lacks_streams(void *arg) {
-    (void)arg;
+FIBER_TEST(session__lacks_streams) {
     struct client client;
     client_open(&client, SPDY);
     add_streams(&client, 2);
@@ -183,10 +178,6 @@ static void lacks_streams(void *arg) {
     assert_lived(&client, VK_SESSION_STREAMS_MS);
     client_close(&client);
 }
-START_TEST(session__lacks_streams) {
-    cc_test_run_virtual(lacks_streams, NULL);
-}
-END_TEST
 
 /* --- what is no session ---------------------------------------------------------------------------------------------
  */
@@ -207,8 +198,7 @@ static const struct {
     {"an opcode of its own", "\x83\x80\x01\x02\x03\x04", 6, true},
     {"a length with its highest bit", "\x82\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01\x02\x03\x04", 14, true},
 };
-static void is_broken(void *arg) {
-    (void)arg;
+FIBER_TEST(session__is_broken) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(broken); i++) {
         struct client client;
         client_open(&client, broken[i].is_websocket ? WEBSOCKET : SPDY);
@@ -222,14 +212,9 @@ static void is_broken(void *arg) {
         client_close(&client);
     }
 }
-START_TEST(session__is_broken) {
-    cc_test_run_virtual(is_broken, NULL);
-}
-END_TEST
 
 /* A hundred thousand empty frames, and streams that nobody needs: work, but neither memory nor an end. */
-static void is_flooded(void *arg) {
-    (void)arg;
+FIBER_TEST(session__is_flooded) {
     struct client client;
     client_open(&client, SPDY);
     add_streams(&client, 3);
@@ -241,10 +226,6 @@ static void is_flooded(void *arg) {
     ck_assert_uint_lt(client.received.len, 1000);
     client_close(&client);
 }
-START_TEST(session__is_flooded) {
-    cc_test_run_virtual(is_flooded, NULL);
-}
-END_TEST
 
 int main(void) {
     Suite *suite = suite_create("kubelet session");
@@ -255,9 +236,5 @@ int main(void) {
     tcase_add_test(all, session__is_broken);
     tcase_add_test(all, session__is_flooded);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

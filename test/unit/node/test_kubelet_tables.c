@@ -9,6 +9,7 @@
 #include "kubelet/figures.h"
 #include "kubelet/host.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 #include "support/vectors.h"
 
 /* Tracks a pod with a VM. pid 0 = not known. */
@@ -88,9 +89,5 @@ int main(void) {
     tcase_set_timeout(all, 60);
     tcase_add_test(all, tables__are_counted);
     suite_add_tcase(suite, all);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_NORMAL);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

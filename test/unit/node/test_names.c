@@ -5,6 +5,7 @@
 
 #include "base/text.h"
 #include "names/flows.h"
+#include "support/runner.h"
 
 #define START 0xFFFFFFE0U /* the streams soon wrap */
 #define LISTED "a.example"
@@ -531,9 +532,5 @@ int main(void) {
     tcase_add_test(tcase, names__nothing_passes_without_its_label);
     tcase_add_test(tcase, names__memory_is_bounded);
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed ? 1 : 0;
+    return cc_test_suite_main(suite);
 }

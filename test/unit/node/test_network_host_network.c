@@ -19,7 +19,7 @@
 #include "network/icmp.h"
 #include "network/mac.h"
 #include "obs/log.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/privileges.h"
 #include "support/runner.h"
 #include "support/vectors.h"
@@ -201,11 +201,10 @@ static void net_close(struct cocoon_net *net) {
     rmdir(net->directory);
 }
 
-static void releases(void *arg) {
+REAL_TEST(network__release) {
     struct cocoon_net net;
     struct cc_err err;
 
-    (void)arg;
     net_open(&net);
     struct cc_fiber *server = cc_fiber_start(cc_loop_current(), "cocoon-net", net_run, &net);
     struct vk_host_network *network =
@@ -242,11 +241,6 @@ static void releases(void *arg) {
     vk_host_network_free(network);
 }
 
-START_TEST(network__release) {
-    cc_test_run(releases, NULL);
-}
-END_TEST
-
 static int ask(const struct cocoon_net *net, const char *request) {
     struct sockaddr_un address = {.sun_family = AF_UNIX};
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
@@ -265,10 +259,9 @@ static int ask(const struct cocoon_net *net, const char *request) {
 }
 
 /* The model of cocoon-net that the test above relies on. */
-static void serves(void *arg) {
+REAL_TEST(network__model_of_the_control_socket) {
     struct cocoon_net net;
 
-    (void)arg;
     net_open(&net);
     struct cc_fiber *server = cc_fiber_start(cc_loop_current(), "cocoon-net", net_run, &net);
     ck_assert_int_eq(ask(&net, "GET /v1/leases/aa:bb:cc:dd:ee:ff HTTP/1.1\r\nHost: cocoon-net\r\n\r\n"), 405);
@@ -280,11 +273,6 @@ static void serves(void *arg) {
     cc_fiber_join(server);
     net_close(&net);
 }
-
-START_TEST(network__model_of_the_control_socket) {
-    cc_test_run(serves, NULL);
-}
-END_TEST
 
 /* The release goes on in a cancelled fiber: its VM is gone already. */
 struct cancelled {
@@ -299,11 +287,10 @@ static void release_cancelled(void *arg) {
     cancelled->rc = cancelled->port.ops->release(cancelled->port.ctx, "aa:bb:cc:dd:ee:ff", NULL);
 }
 
-static void releases_in_a_cancelled_fiber(void *arg) {
+REAL_TEST(network__release_in_a_cancelled_fiber) {
     struct cocoon_net net;
     struct cancelled cancelled = {.rc = -1};
 
-    (void)arg;
     net_open(&net);
     struct cc_fiber *server = cc_fiber_start(cc_loop_current(), "cocoon-net", net_run, &net);
     struct vk_host_network *network =
@@ -322,20 +309,14 @@ static void releases_in_a_cancelled_fiber(void *arg) {
     net_close(&net);
 }
 
-START_TEST(network__release_in_a_cancelled_fiber) {
-    cc_test_run(releases_in_a_cancelled_fiber, NULL);
-}
-END_TEST
-
 /* --- probes ------------------------------------------------------------------------------------------------------- */
 
-static void probes_tcp(void *arg) {
+REAL_TEST(network__tcp_probe) {
     struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t address_bytes = sizeof address;
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
     struct cc_err err;
 
-    (void)arg;
     struct vk_host_network *network = vk_host_network_new(cc_loop_current(), &(struct vk_host_network_options){0});
     struct vk_network port = vk_host_network_port(network);
     ck_assert(!port.has_release);
@@ -350,11 +331,6 @@ static void probes_tcp(void *arg) {
     ck_assert_int_eq(port.ops->tcp_connect(port.ctx, "localhost", 22, &err), CC_INVALID);
     vk_host_network_free(network);
 }
-
-START_TEST(network__tcp_probe) {
-    cc_test_run(probes_tcp, NULL);
-}
-END_TEST
 
 /* A listener whose backlog takes the connection; what it says is written by accepting it in a fiber. */
 struct greeter {
@@ -393,10 +369,9 @@ static int read_banner(const char *text, struct cc_err *err) {
     return rc;
 }
 
-static void reads_banners(void *arg) {
+REAL_TEST(network__banner) {
     struct cc_err err;
 
-    (void)arg;
     ck_assert_msg(read_banner("SSH-2.0-x\r\n", &err) == 0, "%s", err.msg);
     ck_assert_int_eq(read_banner(NULL, &err), CC_TIMEOUT); /* accepted, and nothing said */
     CC_VECTOR("06-91");
@@ -405,15 +380,9 @@ static void reads_banners(void *arg) {
     ck_assert_int_eq(read_banner("", &err), CC_PROTOCOL); /* closed at once */
 }
 
-START_TEST(network__banner) {
-    cc_test_run(reads_banners, NULL);
-}
-END_TEST
-
-static void pings(void *arg) {
+REAL_TEST(network__ping) {
     struct cc_err err;
 
-    (void)arg;
     if (!cc_test_needs(vk_icmp_check(&err) == 0, "CAP_NET_RAW"))
         return;
     ck_assert_int_eq(vk_icmp_ping("127.0.0.1", &err), CC_INVALID);
@@ -421,11 +390,6 @@ static void pings(void *arg) {
     ck_assert_msg(vk_icmp_ping("127.0.0.1", &err) == 0, "%s", err.msg);
     ck_assert_int_eq(vk_icmp_ping("guest", &err), CC_INVALID);
 }
-
-START_TEST(network__ping) {
-    cc_test_run(pings, NULL);
-}
-END_TEST
 
 static void write_empty(const char *path) {
     FILE *file = fopen(path, "w");
@@ -439,7 +403,7 @@ static int wait_briefly(struct vk_file_watch *watch) {
     return vk_file_watch_wait(watch, NULL);
 }
 
-static void watch_a_file(void *argument CC_UNUSED) {
+REAL_TEST(file_watch__writes_renames_and_a_lost_directory) {
     char directory[] = "/tmp/cocoon-watch-XXXXXX", path[64], other[64];
 
     ck_assert_ptr_nonnull(mkdtemp(directory));
@@ -460,11 +424,6 @@ static void watch_a_file(void *argument CC_UNUSED) {
     ck_assert_int_eq(vk_file_watch_wait(watch, NULL), CC_NOT_FOUND);
     vk_file_watch_free(watch);
 }
-
-START_TEST(file_watch__writes_renames_and_a_lost_directory) {
-    cc_test_run(watch_a_file, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("network");

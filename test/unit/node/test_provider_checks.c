@@ -11,7 +11,7 @@
 #include "meta/epoch.h"
 #include "oci/pack_check.h"
 #include "provider/host/snapshot_cache.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/provider_bench.h"
 #include "support/runner.h"
 
@@ -453,7 +453,7 @@ START_TEST(checks__survive_a_crash_at_each_call) {
 }
 END_TEST
 
-CC_YIELDS static void age_a_pack(void *argument CC_UNUSED) {
+FIBER_TEST(checks__trust_ends_after_a_day) {
     struct cc_checked_packs *packs = cc_checked_packs_new(CC_PACK_TRUST_MS);
 
     cc_checked_packs_put(packs, "one", "a", true);
@@ -464,11 +464,6 @@ CC_YIELDS static void age_a_pack(void *argument CC_UNUSED) {
     ck_assert(!cc_checked_packs_trust(packs, NULL, "a") && !cc_checked_packs_trust(packs, "one", "a"));
     cc_checked_packs_free(packs);
 }
-
-START_TEST(checks__trust_ends_after_a_day) {
-    cc_test_run_virtual(age_a_pack, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tcase = tcase_create("all");

@@ -11,6 +11,7 @@
 #include "meta/env_report.h"
 #include "provider/ops/environment.h"
 #include "support/node/provider_bench.h"
+#include "support/runner.h"
 
 #define VALUE "hunter2"
 #define SECRET "'secretRef':{'name':'keys'}"
@@ -607,9 +608,5 @@ int main(void) {
     tcase_add_test(tcase, environment__claim_of_labels_runs_nothing);
     tcase_add_loop_test(tcase, environment__claim_survives_a_crash, 0, 6);
     suite_add_tcase(suite, tcase);
-    SRunner *runner = srunner_create(suite);
-    srunner_run_all(runner, CK_ENV);
-    int failed = srunner_ntests_failed(runner);
-    srunner_free(runner);
-    return failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+    return cc_test_suite_main(suite);
 }

@@ -14,6 +14,7 @@
 #include "base/text.h"
 #include "obs/log.h"
 #include "runtime/cocoon_cli.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/node/cocoon_script.h"
 #include "support/runner.h"
@@ -77,8 +78,7 @@ static int await_save(struct cc_err *err) {
 /* The first three are never killed. */
 static int (*const operations[])(struct cc_err *err) = {hibernate, save, restore, start, remove_vm, await_save};
 
-static void passes_arguments(void *arg) {
-    (void)arg;
+REAL_TEST(save__arguments) {
     cocoon_script_write("", "exit 0");
     ck_assert_int_eq(hibernate(NULL), 0);
     ck_assert_int_eq(save(NULL), 0);
@@ -110,7 +110,7 @@ static void passes_arguments(void *arg) {
     ck_assert_str_eq(calls(), "snapshot save --name n A1\nvm inspect A1\nvm restore A1 n\n");
 }
 
-static void shares_if_the_runtime_can(void *unused CC_UNUSED) {
+REAL_TEST(save__shares_if_the_runtime_can) {
     struct vk_cli_features features;
     const struct vk_vm *vm = NULL;
 
@@ -138,21 +138,10 @@ static void shares_if_the_runtime_can(void *unused CC_UNUSED) {
     }
 }
 
-START_TEST(save__shares_if_the_runtime_can) {
-    cc_test_run(shares_if_the_runtime_can, NULL);
-}
-END_TEST
-
-START_TEST(save__arguments) {
-    cc_test_run(passes_arguments, NULL);
-}
-END_TEST
-
-static void is_unsupported(void *arg) {
+REAL_TEST(save__hibernate_is_unsupported) {
     static const char *const lacks[] = {"hibernate", "restore"};
     struct cc_err err;
 
-    (void)arg;
     for (size_t i = 0; i < CC_ARRAY_LENGTH(lacks); i++) {
         open_cli(false);
         cocoon_script_write(lacks[i], "exit 0");
@@ -182,11 +171,6 @@ static void is_unsupported(void *arg) {
     ck_assert_int_eq(hibernate(&err), 0);
     ck_assert_str_eq(calls(), "vm hibernate --name n --description d A1\n");
 }
-
-START_TEST(save__hibernate_is_unsupported) {
-    cc_test_run(is_unsupported, NULL);
-}
-END_TEST
 
 static void falls_back(void *arg) {
     const struct vk_clone_options clone = {.name = "a", .snapshot = "s", .nics = -1};
@@ -299,8 +283,7 @@ START_TEST(save__outlives_the_daemon_and_its_process_group) {
 }
 END_TEST
 
-static void leaves_a_hypervisor(void *arg) {
-    (void)arg;
+REAL_TEST(save__hypervisor_of_a_restore_is_not_waited_for) {
     CC_DEADLINE_MS(20000);
     cocoon_script_write("", STOPPED "exec 3<&0; (" HOLD "echo ended >$D/data) <&3 &");
     ck_assert_int_eq(restore(NULL), 0);
@@ -311,23 +294,17 @@ static void leaves_a_hypervisor(void *arg) {
         ck_assert_int_eq(cc_sleep_ms(5, NULL), 0);
 }
 
-START_TEST(save__hypervisor_of_a_restore_is_not_waited_for) {
-    cc_test_run(leaves_a_hypervisor, NULL);
-}
-END_TEST
-
 static int hibernate_member(void *arg, struct cc_err *err) {
     *(int *)arg = hibernate(err);
     return 0;
 }
 
 /* The first call has stored its snapshot and has not yet stopped the VM when the second would find the name taken. */
-static void hibernates_twice(void *arg) {
+REAL_TEST(save__second_hibernate_keeps_the_snapshot_of_the_first) {
     struct vk_cli_features features;
     struct cc_group group;
     int results[2];
 
-    (void)arg;
     cocoon_script_write("", "case $2 in hibernate) mkdir $D/snapshot || { echo 'name already exists'; exit 1; }; "
                             "sleep 0.3; echo stopped >$D/state;; rm) rmdir $D/snapshot;; "
                             "inspect) echo '{\"id\":\"A1\",\"state\":\"'$(cat $D/state || echo running)'\"}';; esac");
@@ -341,21 +318,10 @@ static void hibernates_twice(void *arg) {
     ck_assert_ptr_null(strstr(calls(), "snapshot rm"));
 }
 
-START_TEST(save__second_hibernate_keeps_the_snapshot_of_the_first) {
-    cc_test_run(hibernates_twice, NULL);
-}
-END_TEST
-
-static void floods(void *arg) {
-    (void)arg;
+REAL_TEST(save__output_is_bounded) {
     cocoon_script_write("", "head -c 3000000 /dev/zero; exit 0");
     ck_assert_int_eq(hibernate(NULL), 0);
 }
-
-START_TEST(save__output_is_bounded) {
-    cc_test_run(floods, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("save");

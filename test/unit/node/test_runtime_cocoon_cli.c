@@ -24,6 +24,7 @@
 #include "runtime/cli_disks.h"
 #include "runtime/cocoon_cli.h"
 #include "runtime/save_lock.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/privileges.h"
 #include "support/runner.h"
@@ -99,10 +100,9 @@ static int inspect(const char *body, struct cc_err *err) {
     return rc;
 }
 
-static void inspects(void *arg) {
+REAL_TEST(cli__inspect_tells_absent_from_unknown) {
     struct cc_err err;
 
-    (void)arg;
     ck_assert_int_eq(inspect("echo noise >&2; echo '" RUNNING "'", &err), 0);
     ck_assert_str_eq(calls(), "vm inspect x\n");
     ck_assert_int_eq(inspect("echo 'Error: inspect: vm x: VM not found' >&2; exit 1", &err), CC_NOT_FOUND);
@@ -128,19 +128,13 @@ static void inspects(void *arg) {
     CC_VECTOR("06-36");
 }
 
-START_TEST(cli__inspect_tells_absent_from_unknown) {
-    cc_test_run(inspects, NULL);
-}
-END_TEST
-
-static void lists_disks(void *arg) {
+REAL_TEST(cli__lists_disks_when_version_fails) {
     struct vk_cli_disks state = {.cli = cli, .root_directory = directory};
     struct vk_disk_port port = vk_cli_disks_port(&state);
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct vk_disks disks;
     struct cc_err err;
 
-    (void)arg;
     write_script("case $1 in snapshot) echo '{\"hypervisor\":\"qemu-kvm\"}';;\n"
                  "disk) printf '{\"digest\":\"sha256:%064d\",\"path\":\"/disk\",\"size\":1}' 0;; *) exit 1;; esac");
     ck_assert_int_eq(port.list(port.ctx, "x", "", &arena, &disks, &err), 0);
@@ -153,17 +147,11 @@ static void lists_disks(void *arg) {
     vk_cli_disks_done(&state);
 }
 
-START_TEST(cli__lists_disks_when_version_fails) {
-    cc_test_run(lists_disks, NULL);
-}
-END_TEST
-
 /* What it had logged by then is not its answer: a VM would be given up that lives. */
-static void is_cut_off(void *arg) {
+REAL_TEST(cli__call_that_is_cut_off_says_nothing) {
     struct vk_snapshot_record *record = NULL;
     struct cc_err err;
 
-    (void)arg;
     ck_assert_int_eq(inspect("echo 'level=warn msg=\"vm not found in firecracker\"' >&2; kill -9 $$", &err), CC_IO);
     ck_assert_int_eq(err.code, CC_IO);
     write_script("echo 'snapshot not found, looking at pending ones' >&2; kill -9 $$");
@@ -173,16 +161,10 @@ static void is_cut_off(void *arg) {
     ck_assert_int_eq(runtime.ops->remove(runtime.ctx, "A1", &err), CC_IO);
 }
 
-START_TEST(cli__call_that_is_cut_off_says_nothing) {
-    cc_test_run(is_cut_off, NULL);
-}
-END_TEST
-
 /* The error is in the last line; what comes before is noise of any length. */
-static void inspects_noise(void *arg) {
+REAL_TEST(cli__messages_survive_noise) {
     struct cc_err err;
 
-    (void)arg;
     ck_assert_int_eq(inspect("for i in 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 19 20; do "
                              "echo \"level=info msg=working on something that takes a long line\" >&2; done; "
                              "echo 'Error: write: no space left on device' >&2; exit 3",
@@ -198,20 +180,14 @@ static void inspects_noise(void *arg) {
     ck_assert_ptr_nonnull(strstr(err.msg, "vm inspect"));
 }
 
-START_TEST(cli__messages_survive_noise) {
-    cc_test_run(inspects_noise, NULL);
-}
-END_TEST
-
 /* --- bring-up ----------------------------------------------------------------------------------------------------- */
 
-static void brings_up(void *arg) {
+REAL_TEST(cli__bring_up) {
     const struct vk_clone_options clone = {.name = "a", .snapshot = "s", .nics = -1, .cpu = {.weight = 1}};
     const struct vk_run_options run = {.name = "a", .image = "i"};
     const struct vk_vm *vm = NULL;
     struct cc_err err;
 
-    (void)arg;
     write_script("echo '{}'");
     ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &clone, &vm, &err), CC_PROTOCOL);
     ck_assert_ptr_null(vm);
@@ -242,23 +218,17 @@ static void brings_up(void *arg) {
     vk_vm_unref(vm);
 }
 
-static void prints_nul(void *arg) {
+REAL_TEST(cli__text_after_nul_is_kept) {
     const struct vk_clone_options clone = {.name = "a", .snapshot = "s", .nics = -1};
     const struct vk_vm *vm = NULL;
     struct cc_err err;
 
-    (void)arg;
     write_script("printf 'start\\377\\376\\000\\200end' >&2; exit 1");
     ck_assert_int_eq(runtime.ops->clone(runtime.ctx, &clone, &vm, &err), CC_IO);
     ck_assert_ptr_nonnull(strstr(err.msg, "start"));
     ck_assert_ptr_nonnull(strstr(err.msg, "end)"));
     ck_assert_int_eq(inspect("printf '\\000\\nError: VM not found' >&2; exit 1", &err), CC_NOT_FOUND);
 }
-
-START_TEST(cli__text_after_nul_is_kept) {
-    cc_test_run(prints_nul, NULL);
-}
-END_TEST
 
 static int run_sized(const char *memory, const char *storage, struct cc_err *err) {
     const struct vk_run_options run = {.name = "a", .image = "i", .memory = memory, .storage = storage};
@@ -269,10 +239,9 @@ static int run_sized(const char *memory, const char *storage, struct cc_err *err
     return rc;
 }
 
-static void runs_small(void *arg) {
+REAL_TEST(cli__sizes_below_the_minimum_are_refused) {
     struct cc_err err;
 
-    (void)arg;
     write_script("echo '" RUNNING "'");
     ck_assert_int_eq(run_sized("536870911", "", &err), CC_INVALID);
     ck_assert_ptr_nonnull(strstr(err.msg, "at least 512Mi"));
@@ -282,24 +251,13 @@ static void runs_small(void *arg) {
     ck_assert_int_eq(run_sized("536870912", "10737418240", &err), 0);
 }
 
-START_TEST(cli__sizes_below_the_minimum_are_refused) {
-    cc_test_run(runs_small, NULL);
-}
-END_TEST
-
-START_TEST(cli__bring_up) {
-    cc_test_run(brings_up, NULL);
-}
-END_TEST
-
 /* --- verbs without output ----------------------------------------------------------------------------------------- */
 
-static void changes(void *arg) {
+REAL_TEST(cli__changes_of_a_vm) {
     enum vk_reclaim_outcome outcome;
     struct vk_vm_list list;
     struct cc_err err;
 
-    (void)arg;
     write_script("exit 0");
     ck_assert_int_eq(runtime.ops->start(runtime.ctx, "A1", &err), 0);
     ck_assert_int_eq(runtime.ops->remove(runtime.ctx, "A1", &err), 0);
@@ -325,13 +283,8 @@ static void changes(void *arg) {
     ck_assert_str_eq(calls(), "vm reconcile-stale-create x -o json\n");
 }
 
-START_TEST(cli__changes_of_a_vm) {
-    cc_test_run(changes, NULL);
-}
-END_TEST
-
 /* The start of the daemon waits for these: a cocoon that hangs leaves the question open, and the node comes up. */
-static void asks_in_vain(void *arg) {
+REAL_TEST(cli__questions_end) {
     struct vk_cocoon_cli *hurried = vk_cocoon_cli_new(&(struct vk_cocoon_cli_options){.binary = binary, .ask_ms = 100});
     struct vk_runtime port = vk_cocoon_cli_port(hurried);
     enum vk_reclaim_outcome outcome;
@@ -340,7 +293,6 @@ static void asks_in_vain(void *arg) {
     struct cc_err err;
     bool is_present;
 
-    (void)arg;
     CC_DEADLINE_MS(5000);
     write_script("echo 'vm not found in firecracker' >&2; exec sleep 100");
     ck_assert_int_eq(port.ops->inspect(port.ctx, "A1", &vm, &err), CC_IO);
@@ -352,11 +304,6 @@ static void asks_in_vain(void *arg) {
     vk_cocoon_cli_free(hurried);
 }
 
-START_TEST(cli__questions_end) {
-    cc_test_run(asks_in_vain, NULL);
-}
-END_TEST
-
 /* A listing that fails inside cocoon's stream announces every VM of the node as deleted at once, and
  * each is looked at: that must not be what brings the host down. */
 static int ask(void *arg, struct cc_err *err) {
@@ -367,11 +314,10 @@ static int ask(void *arg, struct cc_err *err) {
     return rc;
 }
 
-static void asks_for_many(void *arg) {
+REAL_TEST(cli__questions_are_asked_a_few_at_a_time) {
     struct cc_group group;
     int32_t most = 0, now;
 
-    (void)arg;
     write_script("mkdir $D/now.$$; ls -d $D/now.* | wc -l >>$D/log; sleep 0.1; rmdir $D/now.$$; echo '" RUNNING "'");
     cc_group_init(&group, 0);
     for (int i = 0; i < 60; i++)
@@ -384,21 +330,15 @@ static void asks_for_many(void *arg) {
     ck_assert_int_le(most, 16);
 }
 
-START_TEST(cli__questions_are_asked_a_few_at_a_time) {
-    cc_test_run(asks_for_many, NULL);
-}
-END_TEST
-
 /* --- guest commands ----------------------------------------------------------------------------------------------- */
 
-static void executes(void *arg) {
+REAL_TEST(cli__exec) {
     const char *words[] = {"sh", "-c", "x"};
     struct vk_exec_options options = {.vm_id = "A1", .argv = words, .argc = 3};
     struct cc_buf output cc_cleanup(cc_buf_done) = {0};
     struct cc_err err;
     int code = -1;
 
-    (void)arg;
     cc_buf_init(&output, 16);
     write_script("echo out; echo err >&2; exit 7");
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, &output, &code, &err), 0);
@@ -428,29 +368,18 @@ static void executes(void *arg) {
     CC_VECTOR("06-48");
 }
 
-START_TEST(cli__exec) {
-    cc_test_run(executes, NULL);
-}
-END_TEST
-
 /* A hung guest command is abandoned at the deadline, and its cocoon with it. */
-static void executes_for_ever(void *arg) {
+REAL_TEST(cli__exec_hangs) {
     const char *words[] = {"sleep"};
     struct vk_exec_options options = {.vm_id = "A1", .argv = words, .argc = 1};
     struct cc_err err;
     int code;
 
-    (void)arg;
     write_script("exec sleep 100");
     CC_DEADLINE_MS(30);
     ck_assert_int_eq(runtime.ops->exec(runtime.ctx, &options, NULL, &code, &err), CC_TIMEOUT);
     ck_assert_int_eq(err.code, CC_TIMEOUT);
 }
-
-START_TEST(cli__exec_hangs) {
-    cc_test_run(executes_for_ever, NULL);
-}
-END_TEST
 
 static void streams(void *arg) {
     const char *words[] = {"cat"};
@@ -487,13 +416,12 @@ END_TEST
 
 /* --- snapshots and images ----------------------------------------------------------------------------------------- */
 
-static void snapshots(void *arg) {
+REAL_TEST(cli__snapshots_and_images) {
     struct vk_snapshot_record *record = NULL;
     struct vk_snapshot_list list;
     struct cc_err err;
     bool present = true;
 
-    (void)arg;
     write_script("echo 'Error: inspect: snapshot not found' >&2; exit 1");
     ck_assert_int_eq(runtime.ops->snapshot_inspect(runtime.ctx, "n", &record, &err), CC_NOT_FOUND);
     CC_VECTOR("06-37");
@@ -531,21 +459,15 @@ static void snapshots(void *arg) {
     ck_assert_str_eq(calls(), "snapshot save --name n A1\nvm inspect A1\nsnapshot rm ABC\nsnapshot save --name n A1\n");
 }
 
-START_TEST(cli__snapshots_and_images) {
-    cc_test_run(snapshots, NULL);
-}
-END_TEST
-
 /* --- transfers ---------------------------------------------------------------------------------------------------- */
 
-static void exports(void *arg) {
+REAL_TEST(cli__export) {
     struct vk_transfer *transfer = NULL;
     struct cc_reader reader;
     char bytes[64];
     size_t count, total = 0;
     struct cc_err err;
 
-    (void)arg;
     write_script("echo noise >&2; printf archive; exit 0");
     ck_assert_int_eq(runtime.ops->snapshot_export(runtime.ctx, "n", &transfer, &reader, &err), 0);
     do {
@@ -587,13 +509,8 @@ static void exports(void *arg) {
     ck_assert_int_eq(runtime.ops->snapshot_export(runtime.ctx, "n", &transfer, &reader, &err), CC_IO);
 }
 
-START_TEST(cli__export) {
-    cc_test_run(exports, NULL);
-}
-END_TEST
-
 /* Other guests wait for their turn behind it. */
-static void silent_export(void *arg) {
+REAL_TEST(cli__silent_export_is_given_up) {
     struct vk_cocoon_cli *hurried =
         vk_cocoon_cli_new(&(struct vk_cocoon_cli_options){.binary = binary, .silence_ms = 1000});
     struct vk_runtime port = vk_cocoon_cli_port(hurried);
@@ -603,7 +520,6 @@ static void silent_export(void *arg) {
     size_t count;
     struct cc_err err;
 
-    (void)arg;
     write_script("printf some; exec sleep 60");
     ck_assert_int_eq(port.ops->snapshot_export(port.ctx, "n", &transfer, &reader, &err), 0);
     ck_assert_int_eq(reader.read(reader.ctx, bytes, sizeof bytes, &count, &err), 0);
@@ -624,11 +540,6 @@ static void silent_export(void *arg) {
     vk_cocoon_cli_free(hurried);
 }
 
-START_TEST(cli__silent_export_is_given_up) {
-    cc_test_run(silent_export, NULL);
-}
-END_TEST
-
 static const char *data(void) {
     static struct cc_buf content;
     char path[160];
@@ -640,12 +551,11 @@ static const char *data(void) {
     return content.data;
 }
 
-static void imports(void *arg) {
+REAL_TEST(cli__import) {
     struct vk_transfer *transfer = NULL;
     struct cc_writer writer;
     struct cc_err err;
 
-    (void)arg;
     write_script("case $2 in import) cat >$D/data;; rm) echo 'snapshot not found' >&2; exit 1;; esac");
     ck_assert_int_eq(runtime.ops->snapshot_import(runtime.ctx, "n", &transfer, &writer, &err), 0);
     ck_assert_int_eq(writer.write(writer.ctx, "archive", 7, &err), 0);
@@ -688,18 +598,12 @@ static void imports(void *arg) {
     ck_assert_str_eq(calls(), "image import r:t\n");
 }
 
-START_TEST(cli__import) {
-    cc_test_run(imports, NULL);
-}
-END_TEST
-
 /* An importer that saw the end of a cut stream would take it for a whole one. It writes
  * its mark only after the end of its input. */
-static void abandons_import(void *arg) {
+REAL_TEST(cli__abandoned_import_registers_nothing) {
     struct vk_transfer *transfer = NULL;
     struct cc_writer writer;
 
-    (void)arg;
     for (int i = 0; i < 10; i++) {
         write_script("case $2 in import) while read -r line; do :; done; echo registered >$D/data;; esac");
         ck_assert_int_eq(runtime.ops->snapshot_import(runtime.ctx, "n", &transfer, &writer, NULL), 0);
@@ -708,11 +612,6 @@ static void abandons_import(void *arg) {
         ck_assert_str_eq(data(), "");
     }
 }
-
-START_TEST(cli__abandoned_import_registers_nothing) {
-    cc_test_run(abandons_import, NULL);
-}
-END_TEST
 
 /* The same when the daemon itself is killed: its end of the pipe closes, and half an image would be registered. */
 static void is_killed_in_import(void *arg) {
@@ -788,11 +687,10 @@ static void see_start(void *ctx) {
     seen->started++;
 }
 
-static void watches(void *arg) {
+REAL_TEST(cli__watch) {
     struct seen seen = {.text = ""};
     struct cc_err err;
 
-    (void)arg;
     write_script(
         "echo '{\"event\":'; echo; echo '{\"event\":\"ADDED\",\"vm\":{\"id\":\"A1\",\"state\":\"running\"}}'; "
         "echo '{\"event\":\"MODIFIED\",\"vm\":{}}'; echo noise >&2; "
@@ -808,11 +706,6 @@ static void watches(void *arg) {
     ck_assert_int_eq(seen.started, 1);
 }
 
-START_TEST(cli__watch) {
-    cc_test_run(watches, NULL);
-}
-END_TEST
-
 static void keep_record(void *ctx, enum cc_log_level level, const char *message, const struct cc_log_field *fields,
                         size_t count) {
     struct cc_buf *records = ctx;
@@ -822,12 +715,11 @@ static void keep_record(void *ctx, enum cc_log_level level, const char *message,
 }
 
 /* A cocoon that knows no event stream ends each one at once: said, but not every two seconds. */
-static void watch_ends(void *arg) {
+REAL_TEST(cli__watch_tells_of_its_end) {
     static const char said[] = "the event stream of cocoon has ended and is opened again:";
     struct seen seen = {.text = ""};
     struct cc_buf records, wanted;
 
-    (void)arg;
     cc_buf_init(&records, 4096);
     cc_buf_init(&wanted, 4096);
     cc_log_set_level(CC_LOG_WARN);
@@ -846,17 +738,11 @@ static void watch_ends(void *arg) {
     cc_buf_done(&wanted);
 }
 
-START_TEST(cli__watch_tells_of_its_end) {
-    cc_test_run(watch_ends, NULL);
-}
-END_TEST
-
 /* A line of exactly 1 MiB passes; a longer one ends the stream although the child lives on. */
-static void watches_long_lines(void *arg) {
+REAL_TEST(cli__watch_ends_at_a_line_over_1_mib) {
     struct seen seen = {.text = ""};
     struct cc_err err;
 
-    (void)arg;
     write_script(
         "printf '{\"event\":\"ADDED\",\"vm\":{\"id\":\"A1\",\"x\":\"'; head -c 1048535 /dev/zero | tr '\\0' x; "
         "printf '\"}}\\n'");
@@ -870,11 +756,6 @@ static void watches_long_lines(void *arg) {
     ck_assert_int_eq(runtime.ops->watch(runtime.ctx, see, NULL, &seen, &err), 0);
     ck_assert_str_eq(seen.text, "ADDED A1 \n");
 }
-
-START_TEST(cli__watch_ends_at_a_line_over_1_mib) {
-    cc_test_run(watches_long_lines, NULL);
-}
-END_TEST
 
 #define STREAM_CALL "vm status --event --format json\n"
 
@@ -915,20 +796,14 @@ START_TEST(cli__watch_is_opened_again) {
 }
 END_TEST
 
-static void watches_until_cancelled(void *arg) {
+REAL_TEST(cli__watch_is_cancelled) {
     struct seen seen = {.text = ""};
     struct cc_err err;
 
-    (void)arg;
     write_script("exec sleep 100");
     CC_DEADLINE_MS(30);
     ck_assert_int_eq(runtime.ops->watch(runtime.ctx, see, NULL, &seen, &err), CC_TIMEOUT);
 }
-
-START_TEST(cli__watch_is_cancelled) {
-    cc_test_run(watches_until_cancelled, NULL);
-}
-END_TEST
 
 /* Registry credentials as the chart mounts them: a file that only this process's mount namespace has. */
 static bool mount_credentials(const char *path) {
@@ -943,7 +818,7 @@ static bool mount_credentials(const char *path) {
 /* Method: this process leaves its host name behind in a UTS namespace of its own; its children find that
  * of the parent process, which plays pid 1. The cgroup is a plain directory. What the daemon's variables name they can
  * read all the same: cocoon pulls images with the same credentials. */
-static void leaves_the_container(void *arg) {
+REAL_TEST(cli__children_leave_the_container) {
     char slice[160], leaf[192], procs[224], host_name[65] = "", expected[96], credentials[160];
     const char *words[] = {"x"};
     struct vk_exec_options exec = {.vm_id = "A1", .argv = words, .argc = 1};
@@ -957,7 +832,6 @@ static void leaves_the_container(void *arg) {
     struct cc_err err;
     int code = -1;
 
-    (void)arg;
     snprintf(namespaces, sizeof namespaces, "/proc/%d/ns", (int)getppid());
     cc_buf_init(&output, 4096);
     ck_assert_int_eq(gethostname(host_name, sizeof host_name), 0);
@@ -985,12 +859,7 @@ static void leaves_the_container(void *arg) {
     vk_cocoon_cli_free(moved);
 }
 
-START_TEST(cli__children_leave_the_container) {
-    cc_test_run(leaves_the_container, NULL);
-}
-END_TEST
-
-static void has_no_host(void *arg) {
+REAL_TEST(cli__host_namespaces_that_cannot_be_opened) {
     struct vk_host_namespaces_options options = {.namespaces_directory = directory};
     struct vk_cocoon_cli *moved =
         vk_cocoon_cli_new(&(struct vk_cocoon_cli_options){.binary = binary, .host_namespaces = &options});
@@ -998,7 +867,6 @@ static void has_no_host(void *arg) {
     const struct vk_vm *vm;
     struct cc_err err;
 
-    (void)arg;
     write_script("exit 0");
     /* The missing namespace file is not a missing VM. */
     ck_assert_int_eq(port.ops->inspect(port.ctx, "A1", &vm, &err), CC_IO);
@@ -1007,11 +875,6 @@ static void has_no_host(void *arg) {
     ck_assert_str_eq(calls(), "");
     vk_cocoon_cli_free(moved);
 }
-
-START_TEST(cli__host_namespaces_that_cannot_be_opened) {
-    cc_test_run(has_no_host, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("cli");

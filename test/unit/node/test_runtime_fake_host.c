@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/node/fake_host.h"
 #include "support/runner.h"
 
@@ -19,11 +19,10 @@ static void tear_down(void) {
     fake_host_free(host);
 }
 
-static void runs_and_clones(void *arg) {
+FIBER_TEST(fake__memory_follows_the_snapshot) {
     const struct vk_vm *vm = NULL;
     struct cc_err err;
 
-    (void)arg;
     fake_host_add_image(host, "i:1", NULL);
     ck_assert_int_eq(runtime.ops->run(runtime.ctx,
                                       &(struct vk_run_options){.name = "a", .image = "i:1", .cpu = {.weight = 1}}, &vm,
@@ -60,11 +59,6 @@ static void runs_and_clones(void *arg) {
     ck_assert_uint_eq(fake_host_calls(host, "vm rm a"), 1);
 }
 
-START_TEST(fake__memory_follows_the_snapshot) {
-    cc_test_run_virtual(runs_and_clones, NULL);
-}
-END_TEST
-
 /* Moves a snapshot to another host through a real archive; stop_after > 0 cuts the stream there. */
 static int move(struct fake_host *to, size_t stop_after, struct cc_err *err) {
     struct vk_runtime other = fake_host_runtime(to);
@@ -93,11 +87,10 @@ static int move(struct fake_host *to, size_t stop_after, struct cc_err *err) {
     return rc;
 }
 
-static void moves(void *arg) {
+FIBER_TEST(fake__archives_carry_the_memory) {
     struct fake_host *to = fake_host_new(2);
     struct cc_err err;
 
-    (void)arg;
     fake_host_set_memory_padding(host, 20000);
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){
                                      .name = "s", .image = "i:1", .image_digest = "sha256:1", .nics = 1, .memory = 77});
@@ -118,15 +111,9 @@ static void moves(void *arg) {
     fake_host_free(to);
 }
 
-START_TEST(fake__archives_carry_the_memory) {
-    cc_test_run_virtual(moves, NULL);
-}
-END_TEST
-
-static void fails(void *arg) {
+FIBER_TEST(fake__faults) {
     struct cc_err err;
 
-    (void)arg;
     fake_host_add_vm(host, &(struct fake_vm_spec){.name = "a", .nics = 1});
     fake_host_fail_nth(host, "vm rm", 2, (struct fake_fault){.kind = FAKE_FAIL_AFTER, .message = "lost"});
     fake_host_fail_nth(host, "vm rm", 1, (struct fake_fault){.kind = FAKE_FAIL, .code = CC_DENIED});
@@ -143,11 +130,6 @@ static void fails(void *arg) {
     ck_assert(!fake_host_has_vm(host, "b"));
 }
 
-START_TEST(fake__faults) {
-    cc_test_run_virtual(fails, NULL);
-}
-END_TEST
-
 static void count_event(void *ctx, const struct vk_event *event) {
     int *counts = ctx;
 
@@ -163,10 +145,9 @@ static void change_things(void *arg) {
     fake_host_lose_vm(host, "a", true);
 }
 
-static void watches(void *arg) {
+FIBER_TEST(fake__events) {
     int counts[3] = {0};
 
-    (void)arg;
     fake_host_add_vm(host, &(struct fake_vm_spec){.name = "a"});
     ck_assert(cc_fiber_spawn(cc_loop_current(), "change", change_things, NULL));
     ck_assert_int_eq(runtime.ops->watch(runtime.ctx, count_event, NULL, counts, NULL), 0);
@@ -176,17 +157,11 @@ static void watches(void *arg) {
     ck_assert_uint_eq(fake_host_watchers(host), 0);
 }
 
-START_TEST(fake__events) {
-    cc_test_run_virtual(watches, NULL);
-}
-END_TEST
-
-static void probes(void *arg) {
+FIBER_TEST(fake__leases_and_probes) {
     struct vk_network network = fake_host_network(host);
     struct cc_arena arena = {0};
     const char *ip = NULL;
 
-    (void)arg;
     fake_host_add_vm(host, &(struct fake_vm_spec){.name = "a", .nics = 1});
     ck_assert_int_eq(network.ops->lease(network.ctx, fake_host_vm_mac(host, "a", 0), &arena, &ip, NULL), 0);
     ck_assert_str_ne(ip, "");
@@ -207,11 +182,6 @@ static void probes(void *arg) {
     ck_assert_int_eq(network.ops->lease(network.ctx, "x", &arena, &ip, NULL), CC_PROTOCOL);
     cc_arena_done(&arena);
 }
-
-START_TEST(fake__leases_and_probes) {
-    cc_test_run_virtual(probes, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("fake");

@@ -11,7 +11,7 @@
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "snapshots/snapshots.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/memory_registry.h"
 #include "support/node/fake_host.h"
 #include "support/runner.h"
@@ -82,10 +82,9 @@ static const char *layer(const char *repository, const char *type, const char *t
                            type, digest, strlen(bytes), title);
 }
 
-static void leaves_pulls_to_cocoon(void *arg) {
+FIBER_TEST(images__cocoon_pulls_what_the_registry_does_not_have) {
     struct cc_err err;
 
-    (void)arg;
     open_snapshots(true);
     ck_assert_str_eq(ensure("", false, &err), "");
     ck_assert_str_eq(fake_host_log(host), "");
@@ -116,15 +115,9 @@ static void leaves_pulls_to_cocoon(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(images__cocoon_pulls_what_the_registry_does_not_have) {
-    cc_test_run_virtual(leaves_pulls_to_cocoon, NULL);
-}
-END_TEST
-
-static void works_without_registry(void *arg) {
+FIBER_TEST(images__without_a_registry) {
     struct cc_err err;
 
-    (void)arg;
     open_snapshots(false);
     ck_assert_str_eq(ensure("ubuntu", false, &err), "ubuntu");
     ck_assert_str_eq(fake_host_log(host), "image pull ubuntu\n");
@@ -132,15 +125,9 @@ static void works_without_registry(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(images__without_a_registry) {
-    cc_test_run_virtual(works_without_registry, NULL);
-}
-END_TEST
-
-static void refuses_snapshots(void *arg) {
+FIBER_TEST(images__snapshot_artifacts_are_refused) {
     struct cc_err err;
 
-    (void)arg;
     open_snapshots(true);
     put_manifest("golden", "latest", SNAPSHOT, "");
     ck_assert_str_eq(ensure("golden", false, &err), "!");
@@ -150,19 +137,13 @@ static void refuses_snapshots(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(images__snapshot_artifacts_are_refused) {
-    cc_test_run_virtual(refuses_snapshots, NULL);
-}
-END_TEST
-
 #define DISK "application/vnd.cocoonstack.disk.qcow2.part"
 
-static void imports_cloud_images(void *arg) {
+FIBER_TEST(images__cloud_images_are_imported) {
     const char *layers;
     struct cc_err err;
     char digest[CC_DIGEST_BYTES];
 
-    (void)arg;
     open_snapshots(true);
     /* Parts out of order, a checksum file between them. */
     layers = cc_arena_printf(&arena, "%s,%s,%s", layer("ubuntu", DISK, "u.01.qcow2.part", "second"),
@@ -194,21 +175,15 @@ static void imports_cloud_images(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(images__cloud_images_are_imported) {
-    cc_test_run_virtual(imports_cloud_images, NULL);
-}
-END_TEST
-
 static void ask_once(void *arg) {
     struct cc_err err;
 
     ck_assert_str_eq(ensure("ubuntu", arg != NULL, &err), "ubuntu");
 }
 
-static void shares(void *arg) {
+FIBER_TEST(images__one_flight_for_image_and_force) {
     struct cc_fiber *fibers[8];
 
-    (void)arg;
     open_snapshots(true);
     fake_host_set_latency(host, "image pull", 1000);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(fibers); i++)
@@ -220,22 +195,16 @@ static void shares(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(images__one_flight_for_image_and_force) {
-    cc_test_run_virtual(shares, NULL);
-}
-END_TEST
-
 static int ensure_base(const char *image, const char *digest) {
     const struct vk_snapshot_record record = {.image = image, .image_digest = digest};
 
     return vk_snapshots_ensure_base_image(snapshots, &record, NULL);
 }
 
-static void ensures_bases(void *arg) {
+FIBER_TEST(images__base_of_a_snapshot) {
     const struct vk_snapshot_record record = {.image = "a/b:c", .image_digest = "sha256:9"};
     struct cc_err err;
 
-    (void)arg;
     open_snapshots(true);
     fake_host_add_image(host, "other:name", "sha256:1");
     ck_assert_int_eq(ensure_base("", "sha256:2"), 0);
@@ -253,11 +222,6 @@ static void ensures_bases(void *arg) {
     ck_assert_str_eq(fake_host_log(host), "");
     vk_snapshots_free(snapshots);
 }
-
-START_TEST(images__base_of_a_snapshot) {
-    cc_test_run_virtual(ensures_bases, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("images");

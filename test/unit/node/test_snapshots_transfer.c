@@ -14,6 +14,7 @@
 #include "obs/log.h"
 #include "runtime/cocoon_cli.h"
 #include "snapshots/snapshots.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/node/fake_host.h"
@@ -83,13 +84,12 @@ static size_t spool_entries(void) {
 
 /* --- push --------------------------------------------------------------------------------------------------------- */
 
-static void pushes_and_pulls(void *arg) {
+FIBER_TEST(push__carries_the_memory_to_another_host) {
     struct fake_host *other = fake_host_new(2);
     struct cc_arena arena = {0};
     struct cc_snapshot_identity identity;
     struct cc_err err;
 
-    (void)arg;
     start(77);
     ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
     ck_assert_str_eq(fake_host_log(host), "snapshot export " NAME "\n");
@@ -110,11 +110,6 @@ static void pushes_and_pulls(void *arg) {
     cc_arena_done(&arena);
 }
 
-START_TEST(push__carries_the_memory_to_another_host) {
-    cc_test_run_virtual(pushes_and_pulls, NULL);
-}
-END_TEST
-
 /* As earlier releases did, and as a push does for a guest beyond the registry's layer limit. */
 static void push_whole_files(const char *tag, struct cc_transfer_knobs knobs) {
     const struct vk_runtime runtime = fake_host_runtime(host);
@@ -130,11 +125,10 @@ static void push_whole_files(const char *tag, struct cc_transfer_knobs knobs) {
     runtime.ops->transfer_free(runtime.ctx, transfer);
 }
 
-static void reads_v2(void *arg) {
+FIBER_TEST(pull__v2_is_read_by_every_node) {
     struct fake_host *other = fake_host_new(2);
     struct cc_err err;
 
-    (void)arg;
     snapshots = open_on(host, true);
     fake_host_set_memory_padding(host, (size_t)3 * 1024 * 1024);
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){.name = NAME, .memory = 77});
@@ -161,17 +155,11 @@ static void reads_v2(void *arg) {
     fake_host_free(other);
 }
 
-START_TEST(pull__v2_is_read_by_every_node) {
-    cc_test_run_virtual(reads_v2, NULL);
-}
-END_TEST
-
 /* However the export goes wrong, the tag is not written. */
-static void fails_to_export(void *arg) {
+FIBER_TEST(push__failed_export_writes_no_tag) {
     static const enum fake_fault_kind kinds[] = {FAKE_FAIL, FAKE_CUT, FAKE_FAIL_AFTER};
     struct cc_err err;
 
-    (void)arg;
     start(77);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++) {
         fake_host_fail_nth(host, "snapshot export", 1,
@@ -188,11 +176,6 @@ static void fails_to_export(void *arg) {
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), 0);
     vk_snapshots_free(snapshots);
 }
-
-START_TEST(push__failed_export_writes_no_tag) {
-    cc_test_run_virtual(fails_to_export, NULL);
-}
-END_TEST
 
 /* The registry forgets what it has just accepted, so many times. */
 static int forget_tag(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
@@ -218,11 +201,10 @@ static int count_blob(void *ctx, const char *repository, const char *digest, int
     return inner->put_blob(ctx, repository, digest, size, body, rewind, force, err);
 }
 
-static void reads_back(void *arg) {
+FIBER_TEST(push__is_read_back_and_repeated_once) {
     struct cc_err err;
     int times = 1;
 
-    (void)arg;
     inner = registry.ops;
     struct cc_registry_ops counting = *inner;
     counting.put_blob = count_blob;
@@ -245,11 +227,6 @@ static void reads_back(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(push__is_read_back_and_repeated_once) {
-    cc_test_run_virtual(reads_back, NULL);
-}
-END_TEST
-
 /* The registry loses the last blob before the manifest arrives, so many times. */
 static int forget_config(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
                          struct cc_err *err) {
@@ -264,11 +241,10 @@ static int forget_config(void *ctx, enum cc_registry_op op, const char *reposito
     return 0;
 }
 
-static void is_lied_to(void *arg) {
+FIBER_TEST(push__sends_all_when_the_registry_forgot_too_much) {
     struct cc_err err;
     int times = 1;
 
-    (void)arg;
     start(77);
     cc_memory_registry_set_hook(memory, forget_config, &times);
     ck_assert_msg(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err) == 0, "%s", err.msg);
@@ -279,16 +255,10 @@ static void is_lied_to(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(push__sends_all_when_the_registry_forgot_too_much) {
-    cc_test_run_virtual(is_lied_to, NULL);
-}
-END_TEST
-
-static void loses_a_blob(void *arg) {
+FIBER_TEST(push__fails_when_an_accepted_manifest_lacks_a_blob) {
     struct cc_err err;
     int times = 2; /* the push is repeated once */
 
-    (void)arg;
     start(77);
     cc_memory_registry_manner(memory)->accept_dangling = true;
     cc_memory_registry_set_hook(memory, forget_config, &times);
@@ -297,27 +267,16 @@ static void loses_a_blob(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(push__fails_when_an_accepted_manifest_lacks_a_blob) {
-    cc_test_run_virtual(loses_a_blob, NULL);
-}
-END_TEST
-
 /* A read-back that says nothing is no proof, and no reason to send all again. */
-static void cannot_read_back(void *arg) {
+FIBER_TEST(push__unreadable_registry_is_a_failure) {
     struct cc_err err;
 
-    (void)arg;
     start(77);
     cc_memory_registry_fail(memory, CC_REGISTRY_HAS_MANIFEST, 1, -1, CC_UNAVAILABLE, 503, NULL, false);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "r:1", &err), CC_UNAVAILABLE);
     ck_assert_int_eq(cc_memory_registry_calls(memory, CC_REGISTRY_PUT_MANIFEST), 1);
     vk_snapshots_free(snapshots);
 }
-
-START_TEST(push__unreadable_registry_is_a_failure) {
-    cc_test_run_virtual(cannot_read_back, NULL);
-}
-END_TEST
 
 /* --- real processes ----------------------------------------------------------------------------------------------- */
 
@@ -364,13 +323,12 @@ static void write_archive(const struct cc_buf *archive) {
 }
 
 /* More than the pipes hold: export and import wait for the registry, and the other way round. */
-static void moves_through_pipes(void *arg) {
+REAL_TEST(transfer__through_real_processes) {
     struct vk_snapshots_options options = {.registry = &registry, .node_name = "node-a", .spool_directory = spool};
     char binary[160], script[512], path[160];
     struct cc_buf archive cc_cleanup(cc_buf_done) = {0}, back cc_cleanup(cc_buf_done) = {0};
     struct cc_err err;
 
-    (void)arg;
     fake_host_set_memory_padding(host, (size_t)10 * 1024 * 1024);
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){.name = NAME, .memory = 4711});
     cc_buf_init(&archive, (size_t)16 * 1024 * 1024);
@@ -408,11 +366,6 @@ static void moves_through_pipes(void *arg) {
     remove_file("code");
 }
 
-START_TEST(transfer__through_real_processes) {
-    cc_test_run(moves_through_pipes, NULL);
-}
-END_TEST
-
 /* --- the gate ----------------------------------------------------------------------------------------------------- */
 
 static size_t transfers, most_transfers;
@@ -442,11 +395,10 @@ static void push_one(void *arg) {
     pusher->rc = push_in_slot(snapshots, pusher->name, "hibernate", "", NULL);
 }
 
-static void takes_turns(void *arg) {
+FIBER_TEST(push__one_at_a_time) {
     struct pusher pushers[] = {{NAME, -1}, {"vk-b", -1}, {"vk-c", -1}};
     struct cc_fiber *fibers[3];
 
-    (void)arg;
     start(1);
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){.name = "vk-b", .memory = 2});
     fake_host_add_snapshot(host, &(struct fake_snapshot_spec){.name = "vk-c", .memory = 3});
@@ -466,11 +418,6 @@ static void takes_turns(void *arg) {
     ck_assert_uint_eq(most_transfers, 4); /* the blobs of one push */
     vk_snapshots_free(snapshots);
 }
-
-START_TEST(push__one_at_a_time) {
-    cc_test_run_virtual(takes_turns, NULL);
-}
-END_TEST
 
 static struct concurrency {
     size_t asked;
@@ -515,10 +462,9 @@ START_TEST(push__as_many_at_once_as_is_asked_for) {
 }
 END_TEST
 
-static void is_cancelled(void *arg) {
+FIBER_TEST(push__cancelled_in_the_middle) {
     struct pusher pusher = {NAME, -1};
 
-    (void)arg;
     start(1);
     cc_memory_registry_set_hook(memory, slow_registry, NULL);
     struct cc_fiber *fiber = cc_fiber_start(cc_loop_current(), "push", push_one, &pusher);
@@ -532,19 +478,13 @@ static void is_cancelled(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(push__cancelled_in_the_middle) {
-    cc_test_run_virtual(is_cancelled, NULL);
-}
-END_TEST
-
 /* --- the spool ---------------------------------------------------------------------------------------------------- */
 
-static void sweeps(void *arg) {
+FIBER_TEST(spool__is_private_and_swept) {
     char path[192], folder[160];
     struct stat status;
     struct cc_err err;
 
-    (void)arg;
     vk_snapshots_free(open_on(host, true));
     ck_assert_int_eq(stat(spool, &status), 0);
     ck_assert_int_eq(status.st_mode & 07777, 0700);
@@ -568,17 +508,11 @@ static void sweeps(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(spool__is_private_and_swept) {
-    cc_test_run_virtual(sweeps, NULL);
-}
-END_TEST
-
-static void refuses_links(void *arg) {
+FIBER_TEST(spool__is_no_link) {
     struct vk_snapshots_options options = {.runtime = fake_host_runtime(host), .spool_directory = spool};
     char parent[96], target[96];
     struct cc_err err;
 
-    (void)arg;
     snprintf(parent, sizeof parent, "%s/staging", directory);
     snprintf(target, sizeof target, "%s/target", directory);
     ck_assert_int_eq(mkdir(parent, 0755), 0);
@@ -592,17 +526,11 @@ static void refuses_links(void *arg) {
     ck_assert_int_eq(vk_snapshots_new(cc_loop_current(), &options, &snapshots, &err), CC_INVALID);
 }
 
-START_TEST(spool__is_no_link) {
-    cc_test_run_virtual(refuses_links, NULL);
-}
-END_TEST
-
 /* --- pull --------------------------------------------------------------------------------------------------------- */
 
-static void pulls_what_is_absent(void *arg) {
+FIBER_TEST(pull__absent_tag_touches_nothing_local) {
     struct cc_err err;
 
-    (void)arg;
     start(5);
     /* The copy under the name stays: nothing is known to replace it. */
     ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", NAME, false, &err), CC_NOT_FOUND);
@@ -614,17 +542,11 @@ static void pulls_what_is_absent(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(pull__absent_tag_touches_nothing_local) {
-    cc_test_run_virtual(pulls_what_is_absent, NULL);
-}
-END_TEST
-
 /* The stream breaks off at each blob in turn: before the first byte, and at entry boundaries, where an older cocoon
  * would take the half for the whole. */
-static void breaks_off(void *arg) {
+FIBER_TEST(pull__broken_stream_leaves_nothing) {
     struct cc_err err;
 
-    (void)arg;
     start(5);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     for (int k = 1; k <= 4; k++) {
@@ -643,15 +565,9 @@ static void breaks_off(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(pull__broken_stream_leaves_nothing) {
-    cc_test_run_virtual(breaks_off, NULL);
-}
-END_TEST
-
-static void is_refused_by_the_importer(void *arg) {
+FIBER_TEST(pull__importer_has_the_last_word) {
     struct cc_err err;
 
-    (void)arg;
     start(5);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     fake_host_log_clear(host);
@@ -666,11 +582,6 @@ static void is_refused_by_the_importer(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(pull__importer_has_the_last_word) {
-    cc_test_run_virtual(is_refused_by_the_importer, NULL);
-}
-END_TEST
-
 struct puller {
     bool skip;
     int rc;
@@ -682,12 +593,11 @@ static void pull_one(void *arg) {
     puller->rc = vk_snapshots_pull(snapshots, "ns", NAME, "latest", "golden", puller->skip, NULL);
 }
 
-static void shares(void *arg) {
+FIBER_TEST(pull__one_flight_for_a_local_name) {
     struct puller pullers[16];
     struct cc_fiber *fibers[16];
     struct cc_err err;
 
-    (void)arg;
     start(9);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "latest", "", &err), 0);
     cc_memory_registry_forget_calls(memory);
@@ -720,11 +630,6 @@ static void shares(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(pull__one_flight_for_a_local_name) {
-    cc_test_run_virtual(shares, NULL);
-}
-END_TEST
-
 /* A large guest behind a thin line: what could be pushed must be able to wake, however long it takes. But a pull in
  * which nothing moves ends. */
 static int wait_before_blob(void *ctx, enum cc_registry_op op, const char *repository, const char *reference,
@@ -734,11 +639,10 @@ static int wait_before_blob(void *ctx, enum cc_registry_op op, const char *repos
     return op == CC_REGISTRY_GET_BLOB ? cc_sleep_ms(*(const int64_t *)ctx * 60000, err) : 0;
 }
 
-static void pulls_slowly(void *arg) {
+FIBER_TEST(pull__takes_the_time_it_needs) {
     int64_t minutes = 9; /* for each of four blobs */
     struct cc_err err;
 
-    (void)arg;
     start(9);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     cc_memory_registry_set_hook(memory, wait_before_blob, &minutes);
@@ -750,11 +654,6 @@ static void pulls_slowly(void *arg) {
     vk_snapshots_free(snapshots);
 }
 
-START_TEST(pull__takes_the_time_it_needs) {
-    cc_test_run_virtual(pulls_slowly, NULL);
-}
-END_TEST
-
 /* A pull outlives its caller. Meanwhile the guest wakes on another host and falls asleep there: whoever asks now must
  * not be given the memory of before. */
 static void wake_here(void *arg) {
@@ -763,12 +662,11 @@ static void wake_here(void *arg) {
     *rc = vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", "import", false, NULL);
 }
 
-static void moves_on(void *arg) {
+FIBER_TEST(pull__does_not_give_what_the_tag_named_before) {
     struct fake_host *other = fake_host_new(2);
     struct cc_err err;
     int rc = 0;
 
-    (void)arg;
     start(9);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), 0);
     fake_host_set_latency(host, "snapshot import", 60000);
@@ -797,17 +695,11 @@ static void moves_on(void *arg) {
     fake_host_free(other);
 }
 
-START_TEST(pull__does_not_give_what_the_tag_named_before) {
-    cc_test_run_virtual(moves_on, NULL);
-}
-END_TEST
-
 /* The daemon stops while a pull runs: no half snapshot, no transfer left open. */
-static void stops(void *arg) {
+FIBER_TEST(pull__daemon_stops_in_the_middle) {
     struct puller puller = {.rc = -1};
     struct cc_err err;
 
-    (void)arg;
     start(9);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "latest", "", &err), 0);
     fake_host_fail_nth(host, "snapshot import", 1, (struct fake_fault){.kind = FAKE_HANG});
@@ -819,26 +711,15 @@ static void stops(void *arg) {
     ck_assert(!fake_host_has_snapshot(host, "golden"));
 }
 
-START_TEST(pull__daemon_stops_in_the_middle) {
-    cc_test_run_virtual(stops, NULL);
-}
-END_TEST
-
-static void has_no_registry(void *arg) {
+FIBER_TEST(transfer__without_a_registry) {
     struct cc_err err;
 
-    (void)arg;
     snapshots = open_on(host, false);
     ck_assert_int_eq(push_in_slot(snapshots, NAME, "hibernate", "", &err), CC_UNSUPPORTED);
     ck_assert_int_eq(vk_snapshots_pull(snapshots, "ns", NAME, "hibernate", NAME, false, &err), CC_UNSUPPORTED);
     ck_assert_str_eq(fake_host_log(host), "");
     vk_snapshots_free(snapshots);
 }
-
-START_TEST(transfer__without_a_registry) {
-    cc_test_run_virtual(has_no_registry, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *cases = tcase_create("transfer");

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/raw_http.h"
 #include "support/runner.h"
@@ -76,7 +77,7 @@ START_TEST(health__answers) {
 }
 END_TEST
 
-static void default_is_ready(void *arg CC_UNUSED) {
+REAL_TEST(health__default_and_metrics) {
     struct cc_http_server *server = cc_http_server_new(cc_loop_current(), NULL);
     struct cc_metrics *metrics = cc_metrics_new();
     struct cc_metric *counter =
@@ -97,11 +98,6 @@ static void default_is_ready(void *arg CC_UNUSED) {
     cc_http_server_free(server);
     cc_metrics_free(metrics);
 }
-
-START_TEST(health__default_and_metrics) {
-    cc_test_run(default_is_ready, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

@@ -11,7 +11,7 @@
 #include "oci/registry.h"
 #include "oci/snapshot.h"
 #include "oci/tombstone.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/memory_registry.h"
 #include "support/runner.h"
 #include "support/vectors.h"
@@ -123,14 +123,6 @@ static void put_tombstone(const char *tag) {
     ck_assert_int_eq(cc_buf_check(&tombstone, "tombstone", NULL), 0);
     cc_memory_registry_put_tag(memory, REPO, tag, tombstone.data);
 }
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg CC_UNUSED);                                                                      \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 FIBER_TEST(registry__has_tag_reads_a_tombstone_as_absent_and_removes_it) {
     bool present = true;

@@ -10,7 +10,7 @@
 #include "base/file.h"
 #include "oci/docker_hub.h"
 #include "oci/http_registry.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 
 #define HOST "reg.example:5000"
@@ -180,8 +180,7 @@ static void remove_helpers(void) {
 static const char *const with_home[] = {"HOME", "%s/home", NULL};
 #define ANSWER(user) "echo '{\"ServerURL\":\"x\",\"Username\":\"" user "\",\"Secret\":\"s\"}'"
 
-static void asks_helpers(void *arg) {
-    (void)arg;
+REAL_TEST(docker_config__helpers) {
     setenv("PATH", cc_arena_printf(&arena, "%s/run:%s", directory, getenv("PATH")), 1);
     write_helper("own", ANSWER("own"));
     write_helper("store", ANSWER("store"));
@@ -214,13 +213,7 @@ static void asks_helpers(void *arg) {
     remove_helpers();
 }
 
-START_TEST(docker_config__helpers) {
-    cc_test_run(asks_helpers, NULL);
-}
-END_TEST
-
-static void refuses_helpers(void *arg) {
-    (void)arg;
+REAL_TEST(docker_config__broken_helpers) {
     static const struct {
         const char *body;
         int code;
@@ -253,11 +246,6 @@ static void refuses_helpers(void *arg) {
         ck_assert_ptr_nonnull(strstr(err.msg, "is no name of a credential helper"));
     }
 }
-
-START_TEST(docker_config__broken_helpers) {
-    cc_test_run(refuses_helpers, NULL);
-}
-END_TEST
 
 START_TEST(docker_config__errors_are_clear) {
     static const char *const bad[] = {"not json", "[]", "{\"auths\":{\"" HOST "\":{\"auth\":\"***\"}}}",

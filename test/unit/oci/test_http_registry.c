@@ -11,6 +11,7 @@
 #include "base/codec.h"
 #include "oci/image_reads.h"
 #include "support/fake_http.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 #include "support/vectors.h"
@@ -725,7 +726,7 @@ static void timed_upload(void *arg) {
 }
 
 /* The waits as they are in production; all at once, since they are the only ones that need real seconds. */
-static void timed_all(void *arg CC_UNUSED) {
+REAL_TEST(http_registry__waits_1_and_3_seconds) {
     static struct timed head, get, upload;
     struct cc_fiber *fibers[] = {cc_fiber_start(cc_loop_current(), "head", timed_head, &head),
                                  cc_fiber_start(cc_loop_current(), "get", timed_get, &get),
@@ -739,11 +740,6 @@ static void timed_all(void *arg CC_UNUSED) {
     ck_assert(upload.rc == 0 && upload.ms >= 1000 && (upload.ms < 4000 || cc_test_is_slow()));
     CC_VECTOR("05-16.52");
 }
-
-START_TEST(http_registry__waits_1_and_3_seconds) {
-    cc_test_run(timed_all, NULL);
-}
-END_TEST
 
 /* --- uploads
  * ----------------------------------------------------------------------------------------------------------------- */

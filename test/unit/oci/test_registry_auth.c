@@ -11,7 +11,7 @@
 #include "http/tls_server.h"
 #include "oci/http_registry.h"
 #include "support/fake_http.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/runner.h"
 
 /* A registry at a local host: slow at first over TLS, and clear text only leads there. A proxy stands for its clear
@@ -51,7 +51,7 @@ static const char *scene_getenv(void *ctx, const char *name) {
                                               : NULL;
 }
 
-static void asks(void *arg CC_UNUSED) {
+REAL_TEST(registry_auth__clear_text_that_leads_to_https_does_not_win) {
     struct scene scene = {.trust_file = "/tmp/cc-registry-auth.XXXXXX"};
     struct cc_tls_server *tls = cc_tls_server_new();
     struct cc_tls_pair pair;
@@ -92,11 +92,6 @@ static void asks(void *arg CC_UNUSED) {
     unlink(scene.trust_file);
 }
 
-START_TEST(registry_auth__clear_text_that_leads_to_https_does_not_win) {
-    cc_test_run(asks, NULL);
-}
-END_TEST
-
 static void count_pings(void *ctx, const struct fake_http_request *request, struct fake_http_reply *reply) {
     bool is_ping = strcmp(request->target, "/v2/") == 0;
     *(int *)ctx += is_ping;
@@ -110,7 +105,7 @@ static void probe(void *arg) {
     ck_assert(!present);
 }
 
-static void probes_at_once(void *arg CC_UNUSED) {
+REAL_TEST(registry_auth__concurrent_callers_share_one_ping) {
     int pings = 0;
     char host[64];
     struct cc_fiber *callers[8];
@@ -128,11 +123,6 @@ static void probes_at_once(void *arg CC_UNUSED) {
     cc_http_registry_free(registry);
     fake_http_stop(server);
 }
-
-START_TEST(registry_auth__concurrent_callers_share_one_ping) {
-    cc_test_run(probes_at_once, NULL);
-}
-END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);

@@ -10,6 +10,7 @@
 #include "aio/fiber.h"
 #include "oci/http_registry_internal.h"
 #include "support/fake_http.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/runner.h"
 
@@ -106,7 +107,7 @@ static int rewind_one(void *ctx) {
     return 0;
 }
 
-static void upload_too_large(void *arg CC_UNUSED) {
+REAL_TEST(registry_upload__413_is_final_and_names_the_setting) {
     int refused = 0;
     struct fake_http *server = fake_http_start(&(struct fake_http_script){.handle = answer_too_large, .ctx = &refused});
     struct cc_http_registry *registry;
@@ -127,11 +128,6 @@ static void upload_too_large(void *arg CC_UNUSED) {
     ck_assert_msg(strstr(blob.msg, "SNAPSHOT_CHUNK_SIZE_MIB below") && strstr(blob.msg, "413"), "%s", blob.msg);
     ck_assert_msg(strstr(manifest.msg, "raise the size limit") != NULL, "%s", manifest.msg);
 }
-
-START_TEST(registry_upload__413_is_final_and_names_the_setting) {
-    cc_test_run(upload_too_large, NULL);
-}
-END_TEST
 
 int main(void) {
     signal(SIGPIPE, SIG_IGN);

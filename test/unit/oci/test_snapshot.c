@@ -16,6 +16,7 @@
 #include "oci/snapshot_config.h"
 #include "oci/tar.h"
 #include "oci/tombstone.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/runner.h"
@@ -106,14 +107,6 @@ static int pull(struct cc_buf *into, struct cc_err *err) {
     cc_buf_clear(into);
     return cc_snapshot_pull(&port, REPO, "hibernate", &sink, err);
 }
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg CC_UNUSED);                                                                      \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 /* --- push
  * ------------------------------------------------------------------------------------------------------------------ */

@@ -16,6 +16,7 @@
 #include "oci/snapshot.h"
 #include "oci/snapshot_config.h"
 #include "oci/tar.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/runner.h"
@@ -62,14 +63,6 @@ static void teardown(void) {
     cc_buf_done(&archive);
     cc_memory_registry_free(memory);
 }
-
-#define FIBER_TEST(name)                                                                                               \
-    static void name##_body(void *arg CC_UNUSED);                                                                      \
-    START_TEST(name) {                                                                                                 \
-        cc_test_run_virtual(name##_body, NULL);                                                                        \
-    }                                                                                                                  \
-    END_TEST                                                                                                           \
-    static void name##_body(void *arg CC_UNUSED)
 
 static int export_read(void *ctx, void *bytes, size_t capacity, size_t *ret_count, struct cc_err *err CC_UNUSED) {
     size_t *at = ctx;

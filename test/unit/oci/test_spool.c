@@ -12,6 +12,7 @@
 #include "base/alloc.h"
 #include "oci/blob_outbox.h"
 #include "oci/pack_cache.h"
+#include "support/fiber_cases.h"
 #include "support/fiber_test.h"
 #include "support/memory_registry.h"
 #include "support/runner.h"
@@ -79,7 +80,7 @@ int posix_fadvise(int fd, off_t offset, off_t count, int advice) {
 }
 
 /* Dropping a file's pages would also write a spool without a name to the disk. */
-static void writes_out(void *arg CC_UNUSED) {
+REAL_TEST(spool__only_a_cached_one_is_written_out) {
     char directory[] = "/tmp/cc-spool-test.XXXXXX", digest[CC_DIGEST_BYTES];
     const struct cc_pack_cache cache = {mkdtemp(directory), INT64_C(1) << 20, 1};
     for (int is_cached = 0; is_cached < 2; is_cached++) {
@@ -100,11 +101,6 @@ static void writes_out(void *arg CC_UNUSED) {
     cc_pack_cache_forget(&cache, NULL);
     ck_assert_int_eq(rmdir(directory), 0);
 }
-
-START_TEST(spool__only_a_cached_one_is_written_out) {
-    cc_test_run(writes_out, NULL);
-}
-END_TEST
 
 struct sending {
     struct cc_memory_registry *store;
@@ -142,7 +138,7 @@ static void send_and_await(struct sending *sending, struct cc_spool *take_spool)
     ck_assert_int_eq(cc_event_wait(&sending->outbox.sent, NULL), 0);
 }
 
-static void drops_large_packs(void *arg CC_UNUSED) {
+REAL_TEST(outbox__drops_a_large_cached_blob_from_the_page_cache) {
     char directory[] = "/tmp/cc-spool-test.XXXXXX";
     const struct cc_pack_cache cache = {mkdtemp(directory), INT64_C(1) << 30, 1};
     struct sending sending;
@@ -160,13 +156,8 @@ static void drops_large_packs(void *arg CC_UNUSED) {
     ck_assert_int_eq(rmdir(directory), 0);
 }
 
-START_TEST(outbox__drops_a_large_cached_blob_from_the_page_cache) {
-    cc_test_run(drops_large_packs, NULL);
-}
-END_TEST
-
 /* The registry checks each blob's size and digest. */
-static void reuses(void *arg CC_UNUSED) {
+REAL_TEST(outbox__reuses_a_spool_until_the_disk_is_full) {
     struct sending sending;
     sending_open(&sending);
     struct cc_spool *spool = new_spool();
@@ -188,11 +179,6 @@ static void reuses(void *arg CC_UNUSED) {
     ck_assert(!cc_outbox_make_room(&sending.outbox));
     sending_close(&sending);
 }
-
-START_TEST(outbox__reuses_a_spool_until_the_disk_is_full) {
-    cc_test_run(reuses, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

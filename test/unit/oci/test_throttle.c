@@ -4,7 +4,7 @@
 
 #include "aio/fiber.h"
 #include "http/retry_after.h"
-#include "support/fiber_test.h"
+#include "support/fiber_cases.h"
 #include "support/memory_registry.h"
 #include "support/runner.h"
 
@@ -32,7 +32,7 @@ START_TEST(throttle__a_date_counts_from_the_servers_own) {
 }
 END_TEST
 
-static void waits_are_spread_and_bounded(void *arg CC_UNUSED) {
+FIBER_TEST(throttle__waits_are_spread_and_bounded) {
     int64_t least = INT64_MAX, most = 0, total = 0;
     for (int i = 0; i < 100; i++) {
         int64_t ms = cc_throttle_next_ms(&(struct cc_throttle){.base_ms = 1000}, 60000);
@@ -74,7 +74,7 @@ static CC_NO_YIELD int refuse(void *ctx, enum cc_registry_op op CC_UNUSED, const
     return CC_THROTTLED;
 }
 
-static void each_write_of_a_manifest_follows_its_own_check(void *arg CC_UNUSED) {
+FIBER_TEST(throttle__each_write_of_a_manifest_follows_its_own_check) {
     static const struct {
         int64_t throttled_ms, allowed_ms, ended_by_ms;
         int code, writes;
@@ -101,7 +101,7 @@ static void end_waits_soon(void *arg CC_UNUSED) {
     cc_throttle_end_waits();
 }
 
-static void a_shutdown_ends_the_waits(void *arg CC_UNUSED) {
+FIBER_TEST(throttle__a_shutdown_ends_the_waits) {
     struct cc_memory_registry *store = cc_memory_registry_new();
     struct cc_registry port = cc_memory_registry_port(store);
     struct scene scene = {cc_now_mono(), {0}, INT64_MAX, INT64_MAX};
@@ -114,21 +114,6 @@ static void a_shutdown_ends_the_waits(void *arg CC_UNUSED) {
     cc_fiber_join_p(&shutdown);
     cc_memory_registry_free(store);
 }
-
-START_TEST(throttle__a_shutdown_ends_the_waits) {
-    cc_test_run_virtual(a_shutdown_ends_the_waits, NULL);
-}
-END_TEST
-
-START_TEST(throttle__waits_are_spread_and_bounded) {
-    cc_test_run_virtual(waits_are_spread_and_bounded, NULL);
-}
-END_TEST
-
-START_TEST(throttle__each_write_of_a_manifest_follows_its_own_check) {
-    cc_test_run_virtual(each_write_of_a_manifest_follows_its_own_check, NULL);
-}
-END_TEST
 
 int main(void) {
     TCase *tests = tcase_create("all");

@@ -49,6 +49,10 @@ jobs:
           persist-credentials: false
       - name: Install GCC 16
         run: .github/install-gcc
+      # E2B's TypeScript SDK needs a newer Node.js than Debian's.
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       # Ubuntu's AppArmor denies user namespaces to ordinary users, even in this container, and the suite jail needs one.
       - run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
       # It also loads br_netfilter, which the tests of the firewall need.

@@ -169,5 +169,6 @@ def run(name, measure, cluster=None):
 
 
 if __name__ == "__main__":
+    previous_release(last_release())  # its build may download, which the namespace cannot
     enter_namespace()
     run("bench", measure)

@@ -44,9 +44,10 @@ class Comparison:
         rounds = [(new, old) for new, old in self.rounds[group] if name in new]
         sample, pairs = median_of([new[name] for new, _ in rounds]), [(new[name], old[name]) for new, old in rounds if name in old]
         mbedtls = sample.tls_mib * self.mbedtls
+        is_slower = all(new.wall > (old.wall + new.boot_seconds) * bench.REGRESSION + mbedtls + NOISE_SECONDS for new, old in pairs)
         return Row(name, sample, median_ratio((new[name].wall, new[sample.floor].wall) for new, _ in rounds if sample.floor in new),
                    median_ratio((new.wall, old.wall) for new, old in pairs), median_ratio((new.other, old.other) for new, old in pairs),
-                   mbedtls, len(pairs) * all(new.wall > old.wall * bench.REGRESSION + mbedtls + NOISE_SECONDS for new, old in pairs))
+                   mbedtls, len(pairs) * is_slower)
 
     def rows(self, group: str) -> list[Row]:
         return [self.row(group, name) for name in self.rounds[group][0][0]]
@@ -62,7 +63,8 @@ class Comparison:
             has_regressed = row.slower_rounds >= self.rounds_to_fail
             ratios = "".join(f"{ratio:9.2f}" if ratio else " " * 9 for ratio in (row.to_floor, row.to_release, row.other_to_release))
             times = "".join(f"{seconds * 1000:9.{int(seconds < 0.01)}f}" for seconds in (row.sample.wall, row.sample.guests, row.sample.other))
-            notes = row.sample.floor, f"mbedTLS costs {row.mbedtls_seconds * 1000:.0f} ms" * bool(row.mbedtls_seconds), "REGRESSED" * has_regressed
+            costs = {"mbedTLS costs": row.mbedtls_seconds, "further boots cost": row.sample.boot_seconds}
+            notes = row.sample.floor, *(f"{cause} {seconds * 1000:.0f} ms" for cause, seconds in costs.items() if seconds), "REGRESSED" * has_regressed
             print(f"{row.name:68}{ratios}{times}  {'; '.join(filter(None, notes))}".rstrip())
             bench.missed += has_regressed
         bench.rows.extend(rows)

@@ -20,6 +20,7 @@ class Sample(NamedTuple):
     other: float
     floor: str  # the name of the sample with which it is compared; if empty, it is compared with the release
     tls_mib: float  # what the call sends or receives through the kubelet API, if that is much
+    boot_seconds: float  # of the boots that the call needs and the release lacked
 
 
 def median_of(samples: list[Sample]) -> Sample:
@@ -33,7 +34,7 @@ class Stopwatch:
         self.cpu, self.timeline, self.samples = cpu, timeline, collections.defaultdict[str, list[Sample]](list)
 
     def __call__(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY, floor: str = "",
-                 tls_mib: float = 0) -> Any:
+                 tls_mib: float = 0, boot_seconds: float = 0) -> Any:
         """Records the median wall time and the mean CPU time, and returns the last result. Each must equal `gives`."""
         self.cpu.await_quiet()
         before, walls, own = self.cpu.seconds(), [], 0.0
@@ -47,7 +48,7 @@ class Stopwatch:
         guests, other = (now - then for now, then in zip(self.cpu.seconds(), before, strict=True))
         if self.timeline:
             self.timeline.show(f"{self.timeline.cluster.build}: {name}", ended - walls[-1], ended)
-        self.samples[name].append(Sample(statistics.median(walls), guests / repeat, (other + own) / repeat, floor, tls_mib))
+        self.samples[name].append(Sample(statistics.median(walls), guests / repeat, (other + own) / repeat, floor, tls_mib, boot_seconds))
         return result
 
     def floor(self, name: str, call: Callable[[], Any], repeat: int = 1, *, gives: object = ANY) -> str:

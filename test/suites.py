@@ -179,7 +179,7 @@ SUITES = [
           f"{LIB}oci/client/ {LIB}oci/registry/exposure {OP}store/gate {OP}cocoonset/pass/new_guests", (*CLUSTER, CLIENTS), "namespaces",
           samples=ci(50, "no_login")),
     integration("pools", RELEASE, Timed(55), POOLS, group="pools"),
-    integration("pool-upkeep", RELEASE, Timed(55), POOLS, group="pools"),
+    integration("pool-upkeep", RELEASE, Timed(55), POOLS, group="pools", samples=ci(30, "claim_shows_a_loss")),
     integration("sandbox-views", RELEASE, Timed(55), f"{POOLS} {PLUGIN}view/", group="pools"),
     integration("writers", RELEASE, Timed(55), ADMISSION, group="pools", samples=ci(50, "foreign_source fields every_key")),
     integration("cli-releases", RELEASE, Timed(45), f"{VK}runtime/", group="node"),
@@ -389,7 +389,8 @@ SUITES = [
           f"{VK}names/", ("hack/deps browser", *CLUSTER), "vms"),
     Suite("credentials", '"$(hack/python-client)" test/credentials/run.py "$@"', CAMPAIGN, 2400,
           f"{VK}credentials/ docs/recipes.md test/credentials/", ("hack/deps node", *VMS), "vms", slots=2,
-          samples=ci(260, "requests_are_checked only_its_guest_gets_the_key snapshots_hold_no_key one_git_repository")
+          samples=ci(290, "requests_are_checked only_its_guest_gets_the_key snapshots_hold_no_key one_git_repository "
+                          "forks_keep_the_replacement")
           + release(160, "guests_trust_the_ca snapshots_grant_nothing authors_cannot_read_the_key builds_keep_their_secrets")),
     Suite("frameworks", 'bin=$(hack/python-frameworks) && FRAMEWORKS_BIN=$bin ONLY="$*" test/frameworks/run.py '
           '&& "$(hack/python-linters)/mypy" --cache-dir build/mypy-frameworks --strict --untyped-calls-exclude kubernetes '
@@ -443,6 +444,7 @@ SUITES = [
 PROMISES = {
     "docs/guarantees.md": {
         "Each loss is reported with its cause": "edits:host_crash sim-seeds",
+        "A claim reports its guest's loss": "pool-upkeep:claim_shows_a_loss",
         "A hibernating VM is removed only after its snapshot is in the registry": "faults:retain sim-crash-points kill-test",
         "A snapshot is deleted only after its VM runs": "faults:release sim-crash-points",
         "A fork has its source's state, or it fails": "named-snapshots:fork_v3 forks:host_crashes_during_a_fork story",
@@ -457,20 +459,25 @@ PROMISES = {
         "A host keeps its copy until its snapshot has been read back":
             "incremental:drain_waits_for_the_repair incremental:peer_stands_in_for_a_damaged_snapshot",
         "After a host's crash, guests boot from their disks": "edits:host_crash",
+        "`snapshotPolicy` keeps a deleted set's guests as `:latest`": "encryption-faults:deletion_waits_for_the_key",
         "No edit, reboot or deleted pod destroys a guest":
             "undo:deleted_pod_comes_back undo:fork_has_the_earlier_program named-snapshots:undo_image_edit story",
         "A scale-down saves its guests": "discards:sub_agent_is_scaled_away",
-        "A wake that fails keeps its snapshot, and is retried": "encryption-faults:missing_key incremental:damaged_snapshot_is_kept",
+        "A wake that fails keeps its snapshot, and is retried": "encryption-faults:missing_key incremental:damaged_snapshot_is_kept edits:network",
+        "Deleting the pod of such a wake does not discard its snapshot": "incremental:damaged_snapshot_is_kept",
         "A guest whose tag was deleted can be recovered": "named-snapshots:undo_deleted_tag",
         "Periodic copies and checkpoints limit what a lost host costs": "copies:lost_host named-snapshots:failover",
-        "A timeout never starts a failover": "hosts:test_a_virtual_node_outlasts_an_outage_of_its_agent",
+        "A timeout never starts a failover": "named-snapshots:failover hosts:test_a_virtual_node_outlasts_an_outage_of_its_agent",
         "After the taint, guests resume from their newest state": "lost-hosts:tainted lost-hosts:drained_then_lost",
-        "A host that returns saves its old VMs": "lost-vms:only_writers_of_sets_get_it",
+        "A host that returns disconnects and saves its old VMs": "lost-hosts:drained_then_lost lost-vms:only_writers_of_sets_get_it",
     },
     "docs/security.md": {
         "A guest resolves and reaches only its listed names": "egress:listed_names_only egress:dns_is_no_way_out",
+        "An edit of its domain list keeps the guest running": "egress:changes_and_restarts",
+        "Denials appear in the pod's events": "egress:listed_names_only baseline:egress baseline:ingress",
         "Other sites at a listed name's address stay closed": "names:hellos names:requests",
         "NetworkPolicies apply to guests": "network:policies",
+        "Its host reaches a guest under any policy, as probes and port-forward need": "network:policies",
         "Forks inherit the label `family`": "forks:by_the_client",
         "The baseline limits a guest without a policy": "baseline:egress baseline:ingress baseline:pools",
         "A guest cannot forge its address, or reach the agent or the metadata service": "network:forgery network:audit_and_fixed_rules",
@@ -481,6 +488,7 @@ PROMISES = {
         "A host adds a key only for its guest and its names": "credentials:only_its_guest_gets_the_key credentials:requests_are_checked",
         "A guest's memory and snapshots never hold its key": "credentials:snapshots_hold_no_key",
         "A credential can be limited to one git repository": "credentials:one_git_repository",
+        "A claim cannot add a credential that its pool lacks": "credentials:forks_keep_the_replacement",
         "Secrets reach only their guests, in the listed namespaces": "claims:secrets_follow_their_guests claims:missing_right_secret_and_key",
         "No new guest starts while the registry needs no login": "open-registry:no_login",
         "Snapshots can be encrypted": "encryption:every_tag_is_encrypted encryption:rights_to_keys",

@@ -44,6 +44,10 @@ def exit_with(main: Callable[[list[str]], bool], program: str) -> None:
         if signal.getsignal(number) != signal.SIG_IGN:
             signal.signal(number, signal.default_int_handler)
     try:
-        sys.exit(0 if main(sys.argv[1:]) else 1)
+        has_passed = main(sys.argv[1:])
+        sys.stdout.flush()
+        sys.exit(0 if has_passed else 1)
+    except BrokenPipeError:  # as in `test/run --list | head`
+        os._exit(128 + signal.SIGPIPE)
     except KeyboardInterrupt:
         sys.exit(f"{program}: interrupted")

@@ -134,23 +134,8 @@ static bool exists(const char *path) {
     return path && access(path, F_OK) == 0;
 }
 
-static const char *config_file(const struct lookup *lookup) {
-    const char *home = below(lookup, "HOME", "/.docker/config.json");
-    const char *override = below(lookup, "DOCKER_CONFIG", "/config.json");
-    if (exists(home) || exists(override))
-        return override ? override : home;
-    const char *file = lookup->getenv(lookup->ctx, "REGISTRY_AUTH_FILE");
-    if (!cc_text_is_empty(file) && exists(file))
-        return file;
-    file = below(lookup, "XDG_RUNTIME_DIR", "/containers/auth.json");
-    return exists(file) ? file : NULL;
-}
-
-static CC_YIELDS int search_file(const struct lookup *lookup, bool *ret_found, struct cc_registry_credentials *ret,
-                                 struct cc_err *err) {
-    const char *path = config_file(lookup);
-    if (!path)
-        return 0;
+static CC_YIELDS int search_file(const struct lookup *lookup, const char *path, bool *ret_found,
+                                 struct cc_registry_credentials *ret, struct cc_err *err) {
     struct cc_buf text cc_cleanup(cc_buf_done);
     cc_buf_init(&text, CC_DOCKER_CONFIG_BYTES_MAX);
     int rc = cc_file_read(path, &text, err);
@@ -160,6 +145,27 @@ static CC_YIELDS int search_file(const struct lookup *lookup, bool *ret_found, s
         rc = search(lookup, text.data, text.len, ret_found, ret, err);
     if (rc)
         cc_err_wrap(err, "registry credentials in %s", path);
+    return rc;
+}
+
+/* A file in DOCKER_CONFIG is how a daemon is given its logins, so it gets no others. */
+static CC_YIELDS int search_files(const struct lookup *lookup, bool *ret_found, struct cc_registry_credentials *ret,
+                                  struct cc_err *err) {
+    const char *stated = below(lookup, "DOCKER_CONFIG", "/config.json");
+    const char *paths[] = {
+        stated ? NULL : below(lookup, "HOME", "/.docker/config.json"),
+        below(lookup, "REGISTRY_AUTH_FILE", ""),
+        cc_text_or(below(lookup, "XDG_RUNTIME_DIR", "/containers/auth.json"),
+                   cc_arena_printf(lookup->arena, "/run/containers/%u/auth.json", getuid())),
+        cc_text_or(below(lookup, "XDG_CONFIG_HOME", "/containers/auth.json"),
+                   below(lookup, "HOME", "/.config/containers/auth.json")),
+    };
+    int rc = 0;
+
+    if (exists(stated))
+        return search_file(lookup, stated, ret_found, ret, err);
+    for (size_t i = 0; rc == 0 && !*ret_found && i < CC_ARRAY_LENGTH(paths); i++)
+        rc = exists(paths[i]) ? search_file(lookup, paths[i], ret_found, ret, err) : 0;
     return rc;
 }
 
@@ -199,7 +205,7 @@ int cc_docker_config_lookup(const char *(*getenv_fn)(void *ctx, const char *name
     int rc = cc_docker_config_of_environment(getenv_fn, ctx, host, repository, arena, &found, &credentials, err);
     lookup.with_helpers = true;
     if (rc == 0 && !found)
-        rc = search_file(&lookup, &found, &credentials, err);
+        rc = search_files(&lookup, &found, &credentials, err);
     if (rc == 0)
         *ret = credentials;
     return rc;

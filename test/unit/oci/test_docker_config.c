@@ -53,15 +53,26 @@ static void setup(void) {
     ck_assert_ptr_nonnull(mkdtemp(directory));
     make_directory("home");
     make_directory("home/.docker");
+    make_directory("home/.config");
+    make_directory("home/.config/containers");
     make_directory("other");
     make_directory("run");
     make_directory("run/containers");
 }
 
 static void teardown(void) {
-    static const char *const names[] = {"home/.docker/config.json", "home/.docker", "home",
-                                        "other/config.json",        "other",        "run/containers/auth.json",
-                                        "run/containers",           "run",          "auth-file"};
+    static const char *const names[] = {"home/.config/containers/auth.json",
+                                        "home/.config/containers",
+                                        "home/.config",
+                                        "home/.docker/config.json",
+                                        "home/.docker",
+                                        "home",
+                                        "other/config.json",
+                                        "other",
+                                        "run/containers/auth.json",
+                                        "run/containers",
+                                        "run",
+                                        "auth-file"};
     for (size_t i = 0; i < CC_ARRAY_LENGTH(names); i++) {
         char path[200];
         snprintf(path, sizeof path, "%s/%s", directory, names[i]);
@@ -107,6 +118,43 @@ START_TEST(docker_config__order_of_sources) {
     static const char *const alone[] = {"DOCKER_AUTH_CONFIG", AUTH("env"), NULL};
     ck_assert_int_eq(find(alone), 0);
     ck_assert_str_eq(found.username, "env");
+}
+END_TEST
+
+START_TEST(docker_config__a_file_without_the_registry_hides_no_other) {
+    static const char *const env[] = {"HOME", "%s/home", "XDG_RUNTIME_DIR", "%s/run", NULL};
+    static const char *const moved[] = {"XDG_CONFIG_HOME", "%s/home/.config", "XDG_RUNTIME_DIR", "%s/other", NULL};
+    static const char *const stated[] = {"DOCKER_CONFIG", "%s/other", "XDG_RUNTIME_DIR", "%s/run", NULL};
+
+    write_file("home/.docker/config.json", "{\"auths\":{\"other.example\":{\"username\":\"other\"}}}");
+    write_file("run/containers/auth.json", AUTH("runtime"));
+    write_file("home/.config/containers/auth.json", AUTH("lasting"));
+    ck_assert_int_eq(find(env), 0);
+    ck_assert_str_eq(found.username, "runtime");
+    write_file("other/config.json", "{}");
+    ck_assert_int_eq(find(stated), 0);
+    ck_assert_str_eq(found.username, "");
+    write_file("run/containers/auth.json", "{}");
+    ck_assert_int_eq(find(env), 0);
+    ck_assert_str_eq(found.username, "lasting");
+    ck_assert_int_eq(find(moved), 0);
+    ck_assert_str_eq(found.username, "lasting");
+}
+END_TEST
+
+START_TEST(docker_config__skopeo_login_without_a_runtime_directory) {
+    static const char *const env[] = {"XDG_RUNTIME_DIR", "%s/run", NULL};
+    const char *folder = cc_arena_printf(&arena, "/run/containers/%u", getuid());
+
+    if (!cc_test_small_disk("/run", "size=1m"))
+        return;
+    ck_assert(mkdir("/run/containers", 0700) == 0 && mkdir(folder, 0700) == 0);
+    ck_assert_int_eq(
+        cc_file_replace(cc_arena_printf(&arena, "%s/auth.json", folder), AUTH("u"), strlen(AUTH("u")), 0600, NULL), 0);
+    ck_assert_int_eq(find(NULL), 0);
+    ck_assert_str_eq(found.username, "u");
+    ck_assert_int_eq(find(env), 0);
+    ck_assert_str_eq(found.username, "");
 }
 END_TEST
 
@@ -268,7 +316,8 @@ START_TEST(docker_config__names_of_docker_hub) {
 
     for (size_t key = 0; key <= other; key++) {
         const char *env[] = {"DOCKER_AUTH_CONFIG",
-                             cc_arena_printf(&arena, "{\"auths\":{\"%s\":{\"username\":\"u\"}}}", names[key]), NULL};
+                             cc_arena_printf(&arena, "{\"auths\":{\"%s\":{\"username\":\"u\"}}}", names[key]),
+                             "XDG_RUNTIME_DIR", "%s/run", NULL};
 
         for (size_t host = 0; host <= other; host++) {
             if (strchr(names[host], '/'))
@@ -295,6 +344,8 @@ int main(void) {
     TCase *tests = tcase_create("all");
     tcase_add_checked_fixture(tests, setup, teardown);
     tcase_add_test(tests, docker_config__order_of_sources);
+    tcase_add_test(tests, docker_config__a_file_without_the_registry_hides_no_other);
+    tcase_add_test(tests, docker_config__skopeo_login_without_a_runtime_directory);
     tcase_add_test(tests, docker_config__entries);
     tcase_add_test(tests, docker_config__identity_tokens);
     tcase_add_test(tests, docker_config__helpers);

@@ -29,7 +29,7 @@ static const char usage[] =
     "  Applies every *.yaml of DIRECTORY, all of them CustomResourceDefinitions, and waits until they are served.\n"
     "  --check         changes nothing: fails unless the API server has all that the files say\n"
     "  --upgrade FILE  first checks the upgrade that the chart describes in FILE; DIRECTORY is then optional\n"
-    "  --revision      skips that check if the Secret NS/NAME records a revision that Helm has deployed\n";
+    "  --revision      checks only registry.url if the Secret NS/NAME records a revision that Helm has deployed\n";
 
 static const struct cc_kube_resource crd_resource = {.api_version = "apiextensions.k8s.io/v1",
                                                      .kind = "CustomResourceDefinition",
@@ -226,11 +226,11 @@ CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube
     size_t i;
 
     cc_buf_init(&description, CC_UPGRADE_BYTES_MAX);
-    if (revision == REVISION_DEPLOYED)
-        return 0;
     int rc = cc_file_read(program->upgrade, &description, err);
     if (rc == 0)
-        rc = cc_upgrade_check(kube, cc_text_or(description.data, ""), &refusals, err);
+        rc = cc_upgrade_check(kube, cc_text_or(description.data, ""),
+                              revision == REVISION_DEPLOYED ? CC_UPGRADE_ROLLBACK : CC_UPGRADE_TO_NEW_VALUES, &refusals,
+                              err);
     if (rc != 0)
         return cc_err_wrap(err, "check the upgrade");
     bool is_refused = false;
@@ -244,6 +244,8 @@ CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube
     }
     if (!is_refused)
         return 0;
+    if (revision == REVISION_DEPLOYED)
+        fputs("This rollback would change registry.url. To roll back nonetheless, add --no-hooks.\n", stderr);
     if (revision == REVISION_UNRECORDED)
         fprintf(stderr,
                 "This rollback is checked like an upgrade, because Helm's record, the Secret %s, is missing.\n"

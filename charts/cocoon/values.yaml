@@ -75,6 +75,11 @@ crds:
   # never deleted by the chart.
   upgrade: true
 
+upgrade:
+  # Accepts the dropped ranges, approvals or snapshots for which the check has refused an upgrade. The refusal prints the value,
+  # which accepts nothing else.
+  confirm: ""
+
 operator:
   image:
     # In a checkout, this is the name that `make images` gives it: push it to your registry and set this.

@@ -45,7 +45,7 @@ int kc_doctor_check_upgrade(struct kc_doctor *doctor, struct cc_err *err) {
 
     if (rc != 0)
         return rc;
-    if (cc_upgrade_check(&doctor->app->kube, description, &refusals, &why) != 0)
+    if (cc_upgrade_check(&doctor->app->kube, description, CC_UPGRADE_TO_NEW_VALUES, &refusals, &why) != 0)
         kc_doctor_add(doctor, KC_CHECK_UPGRADE, KC_FAILED, "correct that, and run doctor again before the upgrade",
                       "not checked: %s", why.msg);
     else if (json_array_size(refusals) == 0)

@@ -7,9 +7,13 @@
 #include "base/text.h"
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
+#include "upgrade/confirm.h"
 #include "upgrade/decide.h"
 #include "upgrade/exemptions.h"
 #include "upgrade/registry.h"
+#include "upgrade/snapshots.h"
+
+#define NODE_NAMESPACE "--node-namespace="
 
 static const struct cc_kube_resource deployments = {
     .api_version = "apps/v1", .kind = "Deployment", .plural = "deployments", .namespaced = true};
@@ -55,30 +59,24 @@ static void forget_nodes(void *ctx) {
     ((struct cc_upgrade *)ctx)->nodes = (struct cc_upgrade_nodes){0};
 }
 
-int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t **ret_refusals, struct cc_err *err) {
+/* wanted: the description. deployment: the installed operator; NULL if there is none. */
+CC_YIELDS static int check_fleet(const struct cc_kube *kube, const json_t *wanted, const json_t *deployment,
+                                 json_t *refusals, struct cc_err *err) {
     /* Other providers' Nodes have no pool. */
     const struct cc_kube_selection nodes = {&cc_node_resource, "", "type=virtual-kubelet," CC_KEY_POOL, NULL};
     const struct cc_kube_selection emulating = {&cc_node_resource, "", CC_KEY_ALLOW_EMULATION "=true", NULL};
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    json_t *wanted cc_cleanup(cc_json_decref_p) = NULL, *deployment cc_cleanup(cc_json_decref_p) = NULL;
     json_t *agents cc_cleanup(cc_json_decref_p) = NULL, *secret cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *network = NULL;
-    int rc = cc_json_parse(description, strlen(description), CC_UPGRADE_BYTES_MAX, &wanted, NULL);
-    const char *namespace = cc_json_text(wanted, "namespace");
     struct cc_upgrade upgrade = {.arena = &arena,
                                  .wanted = {cc_json_member(wanted, "operator"), cc_json_member(wanted, "agent")},
                                  .values = cc_json_member(wanted, "values")};
-    const char *node_namespace = cc_upgrade_setting(upgrade.wanted.manager, "--node-namespace=");
-
-    if (rc != 0 || cc_text_is_empty(namespace) || !*node_namespace)
-        return cc_err_set(err, CC_INVALID, "upgrade.json is not as the chart renders it");
-    rc = get(kube, (struct cc_kube_ref){.resource = &deployments, .namespace = namespace, .name = "cocoon-operator"},
-             &deployment, err);
     /* A tenant can give objects these names, so only the agents' namespace is read. */
-    namespace = cc_text_or(cc_upgrade_setting(container_of(deployment), "--node-namespace="), node_namespace);
-    if (rc == 0)
-        rc = get(kube, (struct cc_kube_ref){.resource = &daemon_sets, .namespace = namespace, .name = "vk-cocoon"},
+    const char *namespace = cc_text_or(cc_upgrade_setting(container_of(deployment), NODE_NAMESPACE),
+                                       cc_upgrade_setting(upgrade.wanted.manager, NODE_NAMESPACE));
+    int rc = get(kube, (struct cc_kube_ref){.resource = &daemon_sets, .namespace = namespace, .name = "vk-cocoon"},
                  &agents, err);
+
     if (rc == 0)
         rc = get(kube,
                  (struct cc_kube_ref){
@@ -97,13 +95,37 @@ int cc_upgrade_check(const struct cc_kube *kube, const char *description, json_t
     upgrade.network = (const struct cc_host_table *)network;
     upgrade.recorded_runtime = cc_text_or(
         cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");
-    json_t *refusals cc_cleanup(cc_json_decref_p) = cc_upgrade_decide(&upgrade);
+    json_t *decided cc_cleanup(cc_json_decref_p) = cc_upgrade_decide(&upgrade);
 
+    json_array_extend(refusals, decided);
     cc_object_unref(network);
     cc_upgrade_check_registry(upgrade.installed.manager, upgrade.wanted.manager, refusals);
     if (cc_json_member(wanted, "defaultExemptions"))
         rc = cc_upgrade_check_exemptions(kube, cc_json_member(wanted, "defaultExemptions"), refusals, err);
-    if (rc == 0)
-        *ret_refusals = cc_take(refusals);
     return rc;
+}
+
+int cc_upgrade_check(const struct cc_kube *kube, const char *description, enum cc_upgrade_kind kind,
+                     json_t **ret_refusals, struct cc_err *err) {
+    json_t *wanted cc_cleanup(cc_json_decref_p) = NULL, *deployment cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *refusals cc_cleanup(cc_json_decref_p) = json_array();
+    int rc = cc_json_parse(description, strlen(description), CC_UPGRADE_BYTES_MAX, &wanted, NULL);
+    const char *namespace = cc_json_text(wanted, "namespace");
+    const json_t *manager = cc_json_member(wanted, "operator");
+
+    if (rc != 0 || cc_text_is_empty(namespace) || !*cc_upgrade_setting(manager, NODE_NAMESPACE))
+        return cc_err_set(err, CC_INVALID, "upgrade.json is not as the chart renders it");
+    rc = get(kube, (struct cc_kube_ref){.resource = &deployments, .namespace = namespace, .name = "cocoon-operator"},
+             &deployment, err);
+    if (rc == 0 && kind == CC_UPGRADE_TO_NEW_VALUES)
+        rc = check_fleet(kube, wanted, deployment, refusals, err);
+    if (rc == 0)
+        rc = cc_upgrade_check_snapshots(kube, cc_upgrade_setting(container_of(deployment), "OCI_REGISTRY"),
+                                        cc_upgrade_setting(manager, "OCI_REGISTRY"), refusals, err);
+    if (rc != 0)
+        return rc;
+    if (kind == CC_UPGRADE_TO_NEW_VALUES)
+        cc_upgrade_confirm(refusals, cc_json_text(cc_json_member(wanted, "values"), CC_UPGRADE_CONFIRM));
+    *ret_refusals = cc_take(refusals);
+    return 0;
 }

@@ -10,6 +10,7 @@
 #include "meta/host_fitness.h"
 #include "meta/host_loss.h"
 #include "meta/platform.h"
+#include "upgrade/grants.h"
 
 #define FORMAT(...) cc_arena_printf(upgrade->arena, __VA_ARGS__)
 #define RUNTIME_SCHEME "cocoon://"
@@ -300,5 +301,6 @@ json_t *cc_upgrade_decide(const struct cc_upgrade *upgrade) {
         add(refusals, rows[i].decide(upgrade));
     for (size_t i = 0; i < CC_ARRAY_LENGTH(kept_values); i++)
         add(refusals, dropped(upgrade, &kept_values[i]));
+    cc_upgrade_check_grants(upgrade, refusals);
     return refusals;
 }

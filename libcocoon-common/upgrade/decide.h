@@ -4,7 +4,7 @@
  * A host can write its own virtual Node. What a Node says is therefore used only where no workload can say it, and a
  * refusal quotes nothing of a Node but its name.
  *
- * A rollback is checked only if it returns to a revision that Helm has not deployed, such as a refused upgrade. An
+ * A rollback is judged here only if it returns to a revision that Helm has not deployed, such as a refused upgrade. An
  * uninstall leaves no record of `clusterId`, the keys' namespace, the nodes' namespace, the root directory or the
  * CLI's path, so a new installation is not checked for those. */
 #ifndef CC_UPGRADE_DECIDE_H
@@ -14,7 +14,7 @@
 #include "meta/node_support.h"
 #include "policy/host_table.h"
 
-#define CC_UPGRADE_NAMES_MAX 20 /* of Nodes in one refusal; the rest are counted */
+#define CC_UPGRADE_NAMES_MAX 20 /* of Nodes or snapshots in one refusal; the rest are counted */
 #define CC_UPGRADE_OLD_AGENT_REMEDY "first finish the upgrade to " CC_OLDEST_AGENT " there, or stop the Go agent"
 
 /* The first containers of the Deployment cocoon-operator and the DaemonSet vk-cocoon; NULL for an absent workload. */

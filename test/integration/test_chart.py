@@ -334,6 +334,20 @@ class Suite:
         first = hooks["Job", "cocoon-apply-crds"]["spec"]["template"]["spec"]["imagePullSecrets"][0]["name"]
         expect("the login that exists before the first sync", hooks["Secret", first]["stringData"], {".dockerconfigjson": "login"})
 
+    def test_the_check_reaches_a_new_registry_as_the_operator_will(self):
+        variables = [{"name": "HTTPS_PROXY", "value": "proxy:3128"},
+                     {"name": "AWS_ACCESS_KEY_ID", "valueFrom": {"secretKeyRef": {"name": "aws", "key": "id"}}}]
+        text = helm("template", "c", CHART, "--set=registry.url=x.example,registry.dockerConfigJson=new",
+                    f"--set-json=operator.extraEnv={json.dumps(variables)}").stdout
+        objects = {(found["kind"], found["metadata"]["name"]): found for found in yaml.safe_load_all(text) if found}
+        hook, operator = (objects[key]["spec"]["template"]["spec"] for key in (("Job", "cocoon-apply-crds"), ("Deployment", "cocoon-operator")))
+        login = objects["Secret", hook["volumes"][0]["secret"]["secretName"]]
+        expect("the login, which Helm writes before the hook", (login["stringData"], "helm.sh/hook" in login["metadata"].get("annotations", {})),
+               ({".dockerconfigjson": "new"}, True))
+        expect("the operator's variables", operator["containers"][0]["env"][-2:], variables)
+        variables[1]["valueFrom"]["secretKeyRef"]["optional"] = True
+        expect("the hook's variables", hook["containers"][0]["env"][-2:], variables)
+
     def test_the_guest_network_values_reach_all_three_programs(self):
         def rendered(*settings):
             text = helm("template", "c", CHART, "--no-hooks", "--set=registry.url=none",

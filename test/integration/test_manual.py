@@ -9,8 +9,8 @@ import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from case_runner import Skipped  # noqa: E402
-from cases import PATIENCE, Case, SharedCluster, all_roles, cocoonset, expect, expect_in, run_suite
-from cluster import REPO, Node, enter_namespace, wait
+from cases import PATIENCE, Case, SharedCluster, Suite, all_roles, cocoonset, expect, expect_in, run_suites
+from cluster import REPO, Node, enter_namespace, free_ports, http_get, wait
 from encryption import ENCRYPT, ClusterWithKeys
 from tenants import SYSTEM, User, helm_program
 from test_named_snapshots import await_snapshot, steps, tags, take, work
@@ -190,7 +190,67 @@ def helm_upgrade(case):
         expect_installed(old)
 
 
+def another_registry(case):
+    """No kubelet runs here. So doctor checks the upgrade in place of Helm's hook, and the test restarts the daemons."""
+    cluster, node, address = case.cluster, case.add_node(), f"127.0.0.1:{free_ports(1)[0]}"
+    old, new, home = cluster.oci_registry, f"{address}/moved/snapshots", cluster.dir / "administrator"
+    (home / ".config/containers").mkdir(parents=True)
+    (home / ".config/containers/registries.conf").write_text("".join(f'[[registry]]\nlocation = "{each}"\ninsecure = true\n' for each in (old, new)))
+    (home / "registry.yaml").write_text("registry: {open: true}\nnode: {enabled: false, guestNetwork: {cidrs: [10.90.0.0/16]}}\n")
+    for folder in ("charts", "examples"):
+        (home / folder).symlink_to(REPO / folder)
+    environment = dict(cluster.env, HOME=str(home), PATH=f"{cluster.build}:{cluster.env['PATH']}", HELM=helm_program(), OLD=old, NEW=new,
+                       CATALOG=f"curl -fsS {cluster.registry_url}/v2/_catalog | jq -r '.repositories[]'")
+    script = block("reference/registries.md", "Moving to another registry")
+    copy, values, wake = re.fullmatch(r"(.*) &&\nhelm upgrade ([^\n]*) &&\nkubectl rollout [^\n]*\n(.*)", script, re.S).groups()
+    template = '"$HELM" template ' + values.replace("--reset-then-reuse-values", "").replace("--wait", "")
+
+    def check(status):
+        return bash(f"{template} > next.yaml; kubectl cocoon doctor --upgrade next.yaml >&2", home, environment, status)
+
+    case.start(all_roles(), cocoonset("released", hibernatePolicy="release"), cocoonset("paused", hibernatePolicy="release"))
+    take(case, "early", "released")
+    guests = case.boot_ids()
+    case.suspend("paused")
+    bash(f'kubectl create namespace {SYSTEM} --dry-run=client -o yaml | kubectl apply -f -\n'
+         f'{template} --set registry.url="$OLD" -s templates/operator-deployment.yaml | kubectl create -f -', home, environment)
+    previous, cluster.registry = cluster.registry, cluster.new_registry("new-registry", address).start()
+    try:
+        wait("the new registry", PATIENCE, lambda: http_get(f"http://{address}/v2/") is not None)
+        refusal = check(1)
+        for part in (":hibernate of CocoonSet another-registry/paused", "of CocoonSnapshot another-registry/early"):
+            expect_in("the refusal of the empty registry", part, refusal)
+        bash(copy, home, environment)
+        case.edit("released", suspend=False)
+        case.await_running("released")
+        work(case, "released")
+        case.suspend("released")
+        expect_in("the refusal of an outdated copy", "another-registry/released (it has an older one)", check(1))
+        bash(copy, home, environment)
+        check(0)
+        for daemon in (cluster.operator, node.vk):
+            expect(f"exit status of {daemon.name}", daemon.stop(), 0)
+    finally:
+        previous.kill()
+    cluster.oci_registry, cluster.registry_url = new, f"http://{address}"
+    cluster.operator.env["OCI_REGISTRY"] = new
+    cluster.start_operator()
+    node.vk.env["OCI_REGISTRY"] = new
+    node.vk.start()
+    bash(wake, home, environment)
+    expect("the set that its user had paused", cluster.cocoonset("paused", case.namespace)["spec"]["suspend"], True)
+    case.edit("paused", suspend=False)
+    for name in ("demo", "released", "paused"):
+        case.await_running(name)
+    case.expect_kept(guests)
+    expect("the work between the two copies", steps(case, "released"), {"released-0": 1})
+    case.add_node(VK_NODE_POOL="empty")  # this host has no local copy
+    case.start(cocoonset("late", fromSnapshot="early", nodePool="empty"))
+    expect("a fork of the moved snapshot", (case.boot_ids()["late-0"], steps(case, "late")), (guests["released-0"], {"late-0": 0}))
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([new_cluster, new_cluster_encrypted, deleted_namespace, overwritten_tag, golden_snapshot, helm_upgrade],
-                       cluster_class=ClusterWithKeys))
+    sys.exit(run_suites(Suite([new_cluster, new_cluster_encrypted, deleted_namespace, overwritten_tag, golden_snapshot, helm_upgrade],
+                              cluster_class=ClusterWithKeys),
+                        Suite([another_registry], cluster_class=ClusterWithKeys)))  # it suspends every set of the cluster

@@ -191,6 +191,49 @@ def range_encryption_and_id(fleet):
     fleet.upgrade("encryption.mode=Off")
 
 
+def confirmation(output):
+    [value] = set(re.findall(r"upgrade\.confirm=\S+", output))
+    return value
+
+
+def dropped_ranges_and_approvals(fleet):
+    nodes = "hosts.nodeCIDRs={192.0.2.0/24},node.approveCertificates=true"
+    fleet.install(f"--set={nodes},node.guestNetwork.allow={{10.1.2.3,a=namespace/db}},node.allowed.networks={{lab}}")
+    remedies = ("node.guestNetwork.allow={10.1.2.3,a=namespace/db}", "hosts.nodeCIDRs={192.0.2.0/24}", "node.approveCertificates=true",
+                "node.allowed.networks={lab}")
+    confirmed = confirmation(fleet.upgrade("", *(f"set {each}" for each in remedies)))
+    expect("findings after the remedies", fleet.upgrade(",".join(remedies)), "")
+    expect("warnings after the confirmation", fleet.upgrade(confirmed).count("Warning: "), len(remedies))
+    fleet.install("--set=hosts.podCIDRs={198.18.0.0/16}")
+    fleet.upgrade(confirmed, "set hosts.podCIDRs")  # Helm has stored the value
+
+
+def stored_snapshots(fleet):
+    """test_manual.py has real guests, and moves them."""
+    sets = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
+    old, typo = (f"registry.open=true,registry.url={url}" for url in (fleet.oci_registry, f"{fleet.oci_registry}/typo"))
+    fleet.install(f"--set={old}")
+    fleet.upgrade(typo)
+    fleet.api.must("POST", sets, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "paused"},
+                                  "spec": {"suspend": True, "agent": {"mode": "run", "image": "a"}}})
+    try:
+        fleet.api.merge(f"{sets}/paused/status", {"status": {"guests": [{"podName": "paused-0", "hibernated": True}]}})
+        refusal = fleet.upgrade(typo, f"set registry.url={fleet.oci_registry},")
+        expect_in("the refusal", ":hibernate of CocoonSet default/paused", refusal)
+        fleet.upgrade(f"{typo},{confirmation(refusal)}")
+        fleet.upgrade(f"registry.url=none,{confirmation(refusal)}", "Moving to another registry")
+        fleet.upgrade(old.replace("url=", "url=http://") + "/")
+        expect_in("the refusal", "could not be read", fleet.upgrade("registry.url=127.0.0.1:1", "doctor --upgrade"))
+        fleet.api.must("POST", f"/api/v1/namespaces/{SYSTEM}/secrets", {
+            "metadata": {"name": "sh.helm.release.v1.cocoon.v1", "labels": {"status": "superseded"}}})
+        objects = fleet.render(CHART, f"--set=crds.upgrade=false,{typo}")[1]
+        hook = fleet.run_hook(objects["Job", "cocoon-rollback-crds"]["spec"]["template"]["spec"]["containers"][0], objects["ConfigMap", HOOK]["data"])
+        expect(f"the status of a rollback to that address: {hook.stderr}", (hook.returncode, "--no-hooks" in hook.stderr), (3, True))
+    finally:
+        fleet.api.must("DELETE", f"{sets}/paused")
+        fleet.api.call("DELETE", f"/api/v1/namespaces/{SYSTEM}/secrets/sh.helm.release.v1.cocoon.v1")
+
+
 def enforcement(fleet):
     fleet.install(f"--set={BY_HAND},node.guestNetwork.mode=Off", firewall=("False", "Off"))
     fleet.upgrade(BY_HAND, "lack GuestFirewallReady: a-cocoon")
@@ -286,8 +329,9 @@ def tenants_and_rights(fleet):
 
 
 def main():
-    chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, enforcement, emulation, registry_access,
-                     exempt_namespaces, rollback_without_a_record, tenants_and_rights])
+    chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, dropped_ranges_and_approvals,
+                     stored_snapshots, enforcement, emulation, registry_access, exempt_namespaces, rollback_without_a_record,
+                     tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     os.environ["KUBE_CONTROLLER_FLAGS"] = "--controllers=*,-node-lifecycle-controller"  # no kubelet keeps the Nodes Ready

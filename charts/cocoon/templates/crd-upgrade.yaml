@@ -12,7 +12,8 @@
 {{- $revision := printf "sh.helm.release.v1.%s.v%d" .Release.Name .Release.Revision }}
 {{- $mode := .Values.encryption.mode }}
 {{- $values := dict "encryption.mode" (kindIs "bool" $mode | ternary "Off" ($mode | default ""))
-                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs) }}
+                    "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs)
+                    "upgrade.confirm" ((.Values.upgrade).confirm | default "") }}
 {{- if include "cocoon.hosts.enabled" . }}{{ $_ := set $values "hosts.runtime" (include "cocoon.hosts.runtime" .) }}{{ end }}
 {{- $upgrade := dict "namespace" .Release.Namespace "values" $values }}
 {{- $hasDefaultExemptions := kindIs "invalid" .Values.admission.excludedNamespaces }}
@@ -44,10 +45,12 @@ rules:
 - {apiGroups: [apps], resources: [deployments], resourceNames: [cocoon-operator], verbs: [get]}
 - {apiGroups: [apps], resources: [daemonsets], resourceNames: [vk-cocoon], verbs: [get]}
 - {apiGroups: [""], resources: [secrets], resourceNames: [cocoon-host-network, {{ $revision }}], verbs: [get]}
+# Which snapshots a new registry.url must have.
+- {apiGroups: [cocoonset.cocoonstack.io], resources: [cocoonsets, cocoonsnapshots, cocoonhibernations], verbs: [list]}
+- {apiGroups: [""], resources: [pods], verbs: [list]}
 {{- if $hasDefaultExemptions }}
 # Whether a namespace that loses its exemption from the rules for pods is in use.
 - {apiGroups: [admissionregistration.k8s.io], resources: [validatingadmissionpolicies], resourceNames: [pods.validate.cocoonstack.io], verbs: [get]}
-- {apiGroups: [""], resources: [pods], verbs: [list]}
 {{- end }}
 {{- if .Values.crds.upgrade }}
 # Applies the CRDs and waits until they are established. create: in case they were deleted.
@@ -86,8 +89,9 @@ data:
     {{- $.Files.Get $path | nindent 4 }}
   {{- end }}
 {{- $pullSecrets := .Values.imagePullSecrets }}
-{{- if and .Values.registry.dockerConfigJson (not .Values.registry.existingSecret) (has (dict "name" "cocoon-registry") $pullSecrets) }}
-{{- $pullSecrets = prepend $pullSecrets (dict "name" "cocoon-apply-crds") }}
+{{- $hasOwnLogin := and .Values.registry.dockerConfigJson (not .Values.registry.existingSecret) }}
+{{- if $hasOwnLogin }}
+{{- if has (dict "name" "cocoon-registry") $pullSecrets }}{{ $pullSecrets = prepend $pullSecrets (dict "name" "cocoon-apply-crds") }}{{ end }}
 ---
 # The hook runs before cocoon-registry gets this login. Argo CD runs it even before that Secret exists.
 apiVersion: v1
@@ -101,7 +105,7 @@ type: kubernetes.io/dockerconfigjson
 stringData:
   .dockerconfigjson: {{ .Values.registry.dockerConfigJson | quote }}
 {{- end }}
-{{- /* A rollback must be able to undo any upgrade. But a refused upgrade is a revision too, and is checked again. */}}
+{{- /* A rollback must be able to undo any upgrade, unless that hides stored guests. But a refused upgrade is a revision too, and is checked again. */}}
 {{- $crds := ternary (list "/crds") list .Values.crds.upgrade }}
 {{- $jobs := list (list "cocoon-apply-crds" $events (concat (list "--upgrade" "/crds/upgrade.json") $crds)) }}
 {{- $rollback := list "--upgrade" "/crds/upgrade.json" "--revision" (printf "%s/%s" .Release.Namespace $revision) }}
@@ -155,13 +159,21 @@ spec:
           limits: {memory: 64Mi}
         securityContext: {{- include "cocoon.restricted.container" . | nindent 10 }}
         env: {{- include "cocoon.registry.env" . | nindent 8 }}
+        {{- /* The operator may reach the registry through a proxy, or with keys from a Secret that does not exist yet. */}}
+        {{- range deepCopy (.Values.operator.extraEnv | default list) }}
+        {{- with (.valueFrom).secretKeyRef | default (.valueFrom).configMapKeyRef }}{{ $_ := set . "optional" true }}{{ end }}
+        {{- if not (.valueFrom).resourceFieldRef }}
+        - {{ toJson . }}
+        {{- end }}
+        {{- end }}
         volumeMounts:
         - {name: crds, mountPath: /crds, readOnly: true}
         {{- include "cocoon.registry.mounts" . | nindent 8 }}
       volumes:
-      {{- /* For the probe of the registry. The hook may run before these objects exist. */}}
+      {{- /* For the checks of the registry. The hook may run before these objects exist. */}}
       {{- range include "cocoon.registry.volumes" . | fromYamlArray }}
       {{- $_ := set (.secret | default .configMap) "optional" true }}
+      {{- if and $hasOwnLogin (eq .name "registry") }}{{ $_ := set .secret "secretName" "cocoon-apply-crds" }}{{ end }}
       - {{ toJson . }}
       {{- end }}
       - name: crds

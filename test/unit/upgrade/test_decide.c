@@ -18,6 +18,7 @@
 #define ENFORCE "REQUIRE_GUEST_FIREWALL=true "
 #define ENCRYPT "REQUIRE_ENCRYPTION=true SNAPSHOT_ENCRYPTION=Encrypt "
 #define DECRYPT "SNAPSHOT_ENCRYPTION=DecryptOnly "
+#define ALLOW "VK_GUEST_ALLOW="
 #define SUBNET(second) (10U << 24 | (second) << 16)
 
 static const struct row {
@@ -100,6 +101,27 @@ static const struct row {
     {"COCOON_ROOT_DIR=/data", "COCOON_ROOT_DIR=/var/lib/cocoon", "a", "rootDirectory=/data", .values = NULL},
     {"COCOON_ROOT_DIR=/data", "COCOON_ROOT_DIR=/var/lib/cocoon", "", NULL, .values = NULL},
     {"VK_COCOON_BIN=/opt/c", "VK_COCOON_BIN=/usr/local/bin/cocoon", "a", "cocoonBinary=/opt/c", .values = NULL},
+
+    {ALLOW "10.1.2.3,a=hosts", "", "a", "set node.guestNetwork.allow={10.1.2.3,a=hosts}", .values = NULL},
+    {ALLOW "10.1.2.3,a=hosts", ALLOW "a=hosts,10.9.9.9", "a", "allow={a=hosts,10.9.9.9,10.1.2.3}", .values = NULL},
+    {ALLOW "10.1.2.3,a=hosts", ALLOW "hosts,10.1.2.3/32", "a", NULL, .values = NULL},
+    {ALLOW "a=10.1.2.0/24:80", ALLOW "10.1.0.0/16", "a", NULL, .values = NULL},
+    {ALLOW "10.1.0.0/16", ALLOW "10.1.2.0/24", "a", "no longer has 10.1.0.0/16", .values = NULL},
+    {ALLOW "10.1.2.3", ALLOW "10.1.2.3:80", "a", "no longer has 10.1.2.3", .values = NULL},
+    {ALLOW "10.1.2.3", ALLOW "a=10.1.2.3", "a", "no longer has 10.1.2.3", .values = NULL},
+    {ALLOW "namespace/db", ALLOW "namespace/web,hosts", "a", "no longer has namespace/db", .values = NULL},
+    {ALLOW "none", "", "a", NULL, .values = NULL},
+    {ALLOW "10.1.2.3", "", "", NULL, .values = NULL},
+    {ALLOW "10.1.2.3", "", "a", NULL, .is_systemd = true},
+    {"VK_GUEST_NODE_CIDRS=192.0.2.0/24 --node-cidrs=192.0.2.0/24", "", "a", "nodeCIDRs={192.0.2.0/24}", .values = NULL},
+    {"--node-cidrs=192.0.2.0/24", "", "a", "nodeCIDRs={192.0.2.0/24}", .is_systemd = true},
+    {"VK_GUEST_POD_CIDRS=198.18.0.0/16", "", "a", "hosts.podCIDRs={198.18.0.0/16}", .values = NULL},
+    {"VK_GUEST_METADATA_CIDRS=192.0.2.1/32", "", "a", "metadataCIDRs={192.0.2.1/32}", .values = NULL},
+    {"VK_ALLOWED_NETWORKS=a=x,y", "VK_ALLOWED_NETWORKS=y", "a", "node.allowed.networks={y,a=x}", .values = NULL},
+    {"VK_ALLOWED_NETWORKS=a=x,y", "VK_ALLOWED_NETWORKS=y,x", "a", NULL, .values = NULL},
+    {"--approve-certificates=*-cocoon", "", "a", "set node.approveCertificates=true", .values = NULL},
+    {"--approve-certificates=*-cocoon", "--approve-certificates=*-vm", "a", NULL, .values = NULL},
+    {"VK_EGRESS_CA_SECRET=a/b", "", "a", "set node.environmentNamespaces", .values = NULL},
 };
 
 /* A container with the words as flags and variables, which is also an object that maps each name to its value. */

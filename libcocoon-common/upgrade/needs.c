@@ -1,0 +1,265 @@
+#include "upgrade/needs.h"
+
+#include <string.h>
+
+#include "aio/for_each.h"
+#include "api/cocoonhibernation.h"
+#include "api/cocoonset.h"
+#include "api/cocoonsnapshot.h"
+#include "base/alloc.h"
+#include "base/json.h"
+#include "base/text.h"
+#include "meta/epoch.h"
+#include "meta/keys.h"
+#include "meta/records.h"
+#include "oci/reference.h"
+
+#define READS_AT_ONCE 16
+#define PREPARED_PREFIX "cocoonstack.snapshot.prepared-" /* of the annotations that name a REPOSITORY:TAG */
+
+struct cc_upgrade_need {
+    const char *repository, *tag; /* a tag of "" stands for any */
+    const char *owner;
+    const char *recorded; /* a cc_memory_id, or "" */
+};
+
+void cc_upgrade_needs_done(struct cc_upgrade_needs *needs) {
+    free(needs->items);
+    json_decref(needs->seen);
+    cc_arena_done(&needs->arena);
+}
+
+static const char *name_of(struct cc_upgrade_need need, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%s%s%s", need.repository, *need.tag ? ":" : "", need.tag);
+}
+
+/* Copies the strings, of which repository and tag may be NULL. The first owner of a tag is the one that is named. */
+static void add(struct cc_upgrade_needs *needs, struct cc_upgrade_need need) {
+    struct cc_arena scratch cc_cleanup(cc_arena_done) = {0};
+    struct cc_arena *arena = &needs->arena;
+    const char *name = need.repository && need.tag ? name_of(need, &scratch) : "";
+
+    if (!cc_ref_is_relative(name) || cc_json_bool(needs->seen, name))
+        return;
+    if (!needs->seen)
+        needs->seen = json_object();
+    cc_json_set_bool(needs->seen, name, true);
+    /* The array is full whenever its length is zero or a power of two. */
+    if ((needs->count & (needs->count - 1)) == 0)
+        needs->items = cc_xrealloc(needs->items, (needs->count ? 2 * needs->count : 1) * sizeof *needs->items);
+    needs->items[needs->count++] = (struct cc_upgrade_need){
+        cc_arena_strdup(arena, need.repository), cc_arena_strdup(arena, need.tag), cc_arena_strdup(arena, need.owner),
+        cc_arena_strdup(arena, cc_text_or(need.recorded, ""))};
+}
+
+static void add_reference(struct cc_upgrade_needs *needs, const char *reference, const char *owner) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_upgrade_need need = {.owner = owner};
+
+    cc_ref_split(cc_text_or(reference, ""), &arena, &need.repository, &need.tag);
+    add(needs, need);
+}
+
+/* --- the objects. They are not decoded, so that a spec which the operator refuses hides no guest. -------------------
+ */
+
+struct object {
+    struct cc_upgrade_needs *needs;
+    struct cc_arena *arena; /* ends with the object */
+    const char *namespace, *name, *owner;
+    const json_t *metadata, *annotations, *spec, *status;
+};
+
+/* The record's key is what follows the set's name in the pod's. Its value may begin with a stage. */
+static const char *recorded_memory(const struct object *set, const json_t *record, const char *pod_name) {
+    const char *prefix = cc_arena_printf(set->arena, "%s-", set->name);
+    const char *key = cc_text_starts_with(pod_name, prefix) ? pod_name + strlen(prefix) : "";
+    const char *entry = cc_text_or(cc_json_text(cc_json_member(record, "guests"), key), "");
+
+    return entry + strcspn(entry, "0123456789");
+}
+
+static void add_hibernated_guests(const struct object *set) {
+    const char *text = cc_text_or(cc_json_text(set->annotations, CC_KEY_SNAPSHOTS), "{}");
+    json_t *record cc_cleanup(cc_json_decref_p) = NULL;
+    struct cc_reclaim_record names = {0};
+    const json_t *guest;
+    size_t i;
+
+    cc_ignore(cc_json_parse(text, strlen(text), CC_RECORD_BYTES_MAX, &record, NULL), "any :hibernate then counts");
+    cc_ignore(cc_reclaim_parse(cc_json_text(set->annotations, CC_KEY_HIBERNATE_RECLAIM), set->arena, &names),
+              "the VMs then have their usual names");
+    json_array_foreach (cc_json_member(set->status, "guests"), i, guest) {
+        const char *pod_name = cc_text_or(cc_json_text(guest, "podName"), "");
+
+        if (cc_json_bool(guest, "hibernated"))
+            add(set->needs,
+                (struct cc_upgrade_need){cc_reclaim_vm_name(&names, set->namespace, pod_name, set->arena),
+                                         CC_TAG_HIBERNATE, set->owner, recorded_memory(set, record, pod_name)});
+    }
+}
+
+static void add_copies(const struct object *set, const char *list) {
+    const json_t *guest;
+    size_t i;
+
+    json_array_foreach (cc_json_member(set->status, list), i, guest)
+        if (cc_json_text(guest, "lastCopyTime"))
+            add(set->needs, (struct cc_upgrade_need){cc_json_text(guest, "vmName"), "", .owner = set->owner});
+}
+
+static void add_source(const struct object *set, const json_t *vm, const char *default_mode) {
+    if (cc_text_equal(cc_text_or(cc_json_text(vm, "mode"), default_mode), "clone"))
+        add_reference(set->needs, cc_json_text(vm, "image"), set->owner);
+}
+
+static void add_set(const struct object *set) {
+    const json_t *toolbox;
+    size_t i;
+
+    add_hibernated_guests(set);
+    add_copies(set, "agents");
+    add_copies(set, "toolboxes");
+    /* Only a guest that was cloned shows that the source has ever existed. */
+    if (json_array_size(cc_json_member(set->status, "guests")) == 0 ||
+        !cc_text_is_empty(cc_json_text(set->spec, "fromSnapshot")))
+        return;
+    add_source(set, cc_json_member(set->spec, "agent"), "clone");
+    json_array_foreach (cc_json_member(set->spec, "toolboxes"), i, toolbox)
+        add_source(set, toolbox, "run");
+}
+
+static void add_snapshot(const struct object *snapshot) {
+    const json_t *member;
+    size_t i;
+
+    if (!cc_text_equal(cc_json_text(snapshot->status, "phase"), CC_SNAPSHOT_READY))
+        return;
+    json_array_foreach (cc_json_member(snapshot->status, "members"), i, member)
+        add(snapshot->needs, (struct cc_upgrade_need){cc_json_text(member, "vmName"),
+                                                      cc_json_text(snapshot->status, "tag"), .owner = snapshot->owner});
+}
+
+static void add_hibernation(const struct object *hibernation) {
+    if (cc_text_equal(cc_json_text(hibernation->status, "phase"), "Hibernated"))
+        add(hibernation->needs, (struct cc_upgrade_need){cc_json_text(hibernation->status, "vmName"), CC_TAG_HIBERNATE,
+                                                         .owner = hibernation->owner});
+}
+
+/* The pod of a set can be hibernated before its first boot, so its set speaks for it. */
+static void add_pod(const struct object *pod) {
+    const json_t *owner;
+    size_t i;
+
+    json_array_foreach (cc_json_member(pod->metadata, "ownerReferences"), i, owner)
+        if (cc_text_equal(cc_json_text(owner, "kind"), cc_cocoonset_resource.kind))
+            return;
+    if (cc_text_equal(cc_json_text(pod->annotations, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
+        add(pod->needs, (struct cc_upgrade_need){cc_json_text(pod->annotations, CC_KEY_VM_NAME), CC_TAG_HIBERNATE,
+                                                 pod->owner, cc_json_text(pod->annotations, CC_KEY_SNAPSHOT)});
+}
+
+struct kind {
+    struct cc_upgrade_needs *needs;
+    const struct cc_kube_resource *resource;
+    CC_NO_YIELD void (*add)(const struct object *object);
+};
+
+static int add_object(void *ctx, const json_t *json, struct cc_err *err CC_UNUSED) {
+    const struct kind *kind = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const json_t *metadata = cc_json_member(json, "metadata");
+    struct object object = {.needs = kind->needs,
+                            .arena = &arena,
+                            .namespace = cc_text_or(cc_json_text(metadata, "namespace"), ""),
+                            .name = cc_text_or(cc_json_text(metadata, "name"), ""),
+                            .metadata = metadata,
+                            .annotations = cc_json_member(metadata, "annotations"),
+                            .spec = cc_json_member(json, "spec"),
+                            .status = cc_json_member(json, "status")};
+
+    object.owner = cc_arena_printf(&arena, "%s %s/%s", kind->resource->kind, object.namespace, object.name);
+    kind->add(&object);
+    return 0;
+}
+
+int cc_upgrade_needs_read(struct cc_upgrade_needs *needs, const struct cc_kube *kube, struct cc_err *err) {
+    struct kind kinds[] = {{needs, &cc_cocoonset_resource, add_set},
+                           {needs, &cc_cocoonsnapshot_resource, add_snapshot},
+                           {needs, &cc_pod_resource, add_pod},
+                           {needs, &cc_cocoonhibernation_resource, add_hibernation}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(kinds); i++) {
+        const struct cc_kube_selection all = {.resource = kinds[i].resource, .namespace = ""};
+        int rc = cc_kube_list(kube, &all, add_object, NULL, &kinds[i], NULL, err);
+
+        if (rc != 0 && rc != CC_NOT_FOUND)
+            return rc;
+    }
+    return 0;
+}
+
+/* --- the registry ------------------------------------------------------------------------------------------------- */
+
+struct search {
+    struct cc_upgrade_needs *needs;
+    const struct cc_registry *registry;
+    size_t first; /* the need with which this round begins */
+    struct cc_strlist missing;
+};
+
+/* Adds the images of the snapshot to the needs. *ret_note: "" if it is absent, NULL if it can be used. */
+CC_YIELDS static int read_tag(struct search *search, struct cc_upgrade_need need, const char **ret_note,
+                              struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_memory_id stored = {0}, recorded = cc_memory_id_parse(need.recorded);
+    struct cc_strmap annotations = {0};
+    bool is_found = false;
+    int rc = cc_registry_describe(search->registry, need.repository, need.tag, &arena, &is_found, &annotations,
+                                  stored.digest, err);
+
+    if (rc != 0)
+        return rc;
+    cc_memory_id_of_manifest(&annotations, &stored);
+    *ret_note = !is_found                                                    ? ""
+                : *recorded.digest && cc_tag_is_outdated(&stored, &recorded) ? " (it has an older one)"
+                                                                             : NULL;
+    /* No owner is named, because which of the snapshots that share an image is read first varies. */
+    for (size_t i = 0; i < annotations.count; i++)
+        if (cc_text_starts_with(annotations.items[i].key, PREPARED_PREFIX))
+            add_reference(search->needs, annotations.items[i].value, "a snapshot");
+    return 0;
+}
+
+CC_YIELDS static int search_one(void *ctx, size_t number, struct cc_err *err) {
+    struct search *search = ctx;
+    const struct cc_registry *registry = search->registry;
+    const struct cc_upgrade_need need = search->needs->items[search->first + number];
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+    const char *note = "";
+    int rc = !registry   ? 0
+             : *need.tag ? read_tag(search, need, &note, err)
+                         : registry->ops->list_tags(registry->ctx, need.repository, &arena, &tags, err);
+
+    if (rc == 0 && note && tags.count == 0)
+        cc_strlist_add(&search->missing, &search->needs->arena,
+                       cc_arena_printf(&search->needs->arena, "%s of %s%s", name_of(need, &arena), need.owner, note));
+    return rc;
+}
+
+int cc_upgrade_needs_find_missing(struct cc_upgrade_needs *needs, const struct cc_registry *registry,
+                                  struct cc_strlist *ret, struct cc_err *err) {
+    struct search search = {.needs = needs, .registry = registry};
+    size_t snapshots = needs->count;
+    int rc = cc_for_each(snapshots, READS_AT_ONCE, search_one, &search, err);
+
+    search.first = snapshots;
+    if (rc == 0)
+        rc = cc_for_each(needs->count - snapshots, READS_AT_ONCE, search_one, &search, err);
+    if (rc != 0)
+        return rc;
+    cc_strlist_sort(&search.missing);
+    *ret = search.missing;
+    return 0;
+}

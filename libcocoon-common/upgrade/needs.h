@@ -1,0 +1,36 @@
+/* What the cluster's objects need from the snapshot registry, and whether a registry has it:
+ *
+ * - the :hibernate tag of a hibernated guest, no older than its set has recorded;
+ * - the tags of a ready CocoonSnapshot;
+ * - the golden snapshot that a set's guests were cloned from;
+ * - any tag of a running guest whose status reports a copy;
+ * - the prepared images and disks of those snapshots, except for the last kind.
+ *
+ * Only manifests are read, since a registry accepts none without its blobs. Tenants write some of these names, so only
+ * well-formed ones count. */
+#ifndef CC_UPGRADE_NEEDS_H
+#define CC_UPGRADE_NEEDS_H
+
+#include "kube/client.h"
+#include "oci/registry.h"
+
+/* Zeroed storage is an empty list. */
+struct cc_upgrade_needs {
+    struct cc_arena arena;
+    struct cc_upgrade_need *items;
+    size_t count;
+    json_t *seen; /* true by REPOSITORY:TAG */
+};
+void cc_upgrade_needs_done(struct cc_upgrade_needs *needs);
+
+/* Lists CocoonSets, CocoonSnapshots, CocoonHibernations and Pods in all namespaces. A kind without a CRD has no
+ * objects. */
+CC_YIELDS CC_MUST_USE int cc_upgrade_needs_read(struct cc_upgrade_needs *needs, const struct cc_kube *kube,
+                                                struct cc_err *err);
+/* *ret: "REPOSITORY:TAG of KIND NAMESPACE/NAME" for each that is absent or outdated, sorted, in the needs' arena.
+ * registry: NULL for `none`, which lacks all. Errors: those of the registry. */
+CC_YIELDS CC_MUST_USE int cc_upgrade_needs_find_missing(struct cc_upgrade_needs *needs,
+                                                        const struct cc_registry *registry, struct cc_strlist *ret,
+                                                        struct cc_err *err);
+
+#endif

@@ -228,6 +228,7 @@ def another_registry(case):
         expect_in("the refusal of an outdated copy", "another-registry/released (it has an older one)", check(1))
         bash(copy, home, environment)
         check(0)
+        bash(f"skopeo inspect --raw docker://$NEW/cocoon-image-owners:{case.namespace}", home, environment)
         for daemon in (cluster.operator, node.vk):
             expect(f"exit status of {daemon.name}", daemon.stop(), 0)
     finally:

@@ -739,6 +739,23 @@ CC_YIELDS static void stop_operator(struct sim_world *world, int64_t ms) {
     sim_daemon_kill(&world->operators[0], "for a while");
 }
 
+/* The operator has recorded the eviction, which would let the node remove the pod with its report of the loss. */
+CC_YIELDS static void empty_host_unseen(struct sim_world *world) {
+    begin(world);
+    uint64_t memory = base_of(world, "a-0");
+    size_t host = lose_host_of(world, "a-0");
+
+    sim_user_drain(world, world->nodes[host].name);
+    sim_sleep(world, AWAY_MS / 10);
+    expect(world, *sim_annotation(sim_pod(world, "a-0"), CC_KEY_EVICTION_RECORDED), "the eviction is recorded");
+    stop_operator(world, AWAY_MS);
+    sim_host_replace(world, host);
+    sim_sleep(world, AWAY_MS + AWAY_MS / 2);
+    story_settle(world);
+    expect_resumed(world, "a-0", host, memory);
+    story_delete_set(world);
+}
+
 /* The agent runs on. The second VM has no state, so its rollback no longer counts as restored. */
 CC_YIELDS static void vanished_vm(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
@@ -900,6 +917,31 @@ CC_YIELDS static void damaged_tag(struct sim_world *world) {
     }
     expect_resumed(world, "a-0", fail_over_and_resume(world, host), memory);
     expect(world, has_discarded_tag(world), "the damaged save is kept");
+    story_delete_set(world);
+}
+
+/* The guest's only state is damaged, so the set fails, names the damage, and keeps the save for a restored blob. */
+CC_YIELDS static void damaged_only_state(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    size_t host = lose_amid_hibernate(world);
+    uint64_t memory = sim_ledger_tag_value(world, name_of(world, "a-0"));
+    char *text cc_cleanup(cc_free_p) = story_tagged_manifest(world, name_of(world, "a-0"));
+    bool is_shown = false;
+
+    sim_ledger_permit(world, sim_ledger_of_pod(world, "a-0"), "its host was lost, and its save is damaged");
+    flip_config(world, text);
+    taint(world, host);
+    story_suspend(world, false);
+    for (int64_t ms = 0; ms < AWAY_MS / 5 && !is_shown; ms += POLL_MS) {
+        sim_sleep(world, POLL_MS);
+        is_shown = cc_text_contains(sim_condition(sim_set(world, "a"), "Stalled", "message"), "digest");
+    }
+    expect(world, is_shown, "the set is stalled, and names the damage");
+    sim_sleep(world, 12 * AWAY_MS);
+    flip_config(world, text);
+    bring_back(world, host);
+    expect(world, memory > 0 && sim_memory_includes(world, story_memory(world, "a-0"), memory),
+           "the guest resumes once its blob is restored");
     story_delete_set(world);
 }
 
@@ -1072,6 +1114,8 @@ SIM_SCENARIOS = {
     {"v3-base-empty-host", "a host returns without its VM", 2, empty_host},
     {"v3-base-empty-host-asked", "the same after a suspend, and after a drain", 2, empty_host_after_requests},
     {"v3-base-empty-host-saving", "the same after a drain amid a hibernate", 2, empty_host_amid_hibernate},
+    {"v3-base-empty-host-unseen", "the same after a recorded drain, while no operator runs", 2, empty_host_unseen},
+    {"v3-base-only-state-damaged", "a lost guest has only a damaged save", 2, damaged_only_state},
     {"v3-base-vanished-vm", "a VM vanishes while no operator runs, and then one without a state", 2, vanished_vm},
     {"v3-base-unseen-evicted", "a guest is evicted and lost before the operator has seen its resume", 2,
      evicted_after_unseen_resume},

@@ -97,6 +97,18 @@ static bool is_other_node(const struct cc_guest_status *guest, const char *node_
            !cc_text_equal(guest->node_uid, node_uid);
 }
 
+/* The node keeps an evicted pod whose VM is gone until the status says so. Otherwise an operator that does not see the
+ * pod go would take that for a user's deletion, and boot a fresh guest. */
+CC_YIELDS static int follow_evicted_pod(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+    int rc = op_losses_store_resumed(pass, pod, err);
+    struct cc_guest_status *guest = guest_in(pass, pod);
+
+    if (rc != 0 || !guest || guest->hibernated || guest->is_host_lost || !cc_pod_has_id_of_lost_vm(pod))
+        return rc;
+    guest->is_host_lost = true;
+    return op_losses_store(pass, err);
+}
+
 /* A guest whose pod is deleted by a user or a rebuild must not fail over, even if its host dies before the pod has
  * gone. The pod of a vanished VM is deleted so that its guest can. A guest whose pod still exists when its host or Node
  * returns no longer counts as lost. */
@@ -105,7 +117,7 @@ CC_YIELDS static int follow_pod(struct op_pass *pass, const struct cc_pod *pod, 
     const struct cc_pod *live = NULL;
 
     if (cc_pod_is_hibernated_by_eviction(pod))
-        return op_losses_store_resumed(pass, pod, err);
+        return follow_evicted_pod(pass, pod, err);
     if (guest && cc_object_is_deleting(&pod->base.meta))
         return pod->base.meta.deletion_grace_s == 0 || cc_pod_has_id_of_lost_vm(pod)
                    ? 0

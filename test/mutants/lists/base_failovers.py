@@ -68,7 +68,7 @@ MUTANTS = [
         "name": "unseen-resume-is-not-listed",
         "scenario": "v3-base-unseen-evicted",
         "why": "the status names the VM that an evicted guest has left, so a failover misses its newest copy",
-        "edits": [(PODS, "return op_losses_store_resumed(pass, pod, err);", "return 0;")],
+        "edits": [(PODS, "int rc = op_losses_store_resumed(pass, pod, err);", "int rc = 0;")],
     },
     {
         "name": "unseen-resume-loses-its-snapshot",
@@ -221,5 +221,17 @@ MUTANTS = [
         "scenario": "v3-base-clock-set-back",
         "why": "so it does if the node agent has restarted between the two saves",
         "edits": [(VK + "ops/save_time.c", "saved.ns > entry->capture.latest_save.ns)", "saved.ns == 0)")],
+    },
+    {
+        "name": "lost-pod-goes-unseen",
+        "scenario": "v3-base-empty-host-unseen",
+        "why": "an evicted pod goes with the only report of its lost VM, and the guest boots fresh",
+        "edits": [(VK + "ops/pod_set.c", '*ret = !cc_json_bool(guest, "hibernated") &&', "*ret = !guest &&")],
+    },
+    {
+        "name": "lost-pod-is-never-released",
+        "scenario": "v3-base-empty-host-unseen",
+        "why": "the node keeps an evicted pod for ever, since the status does not show its loss",
+        "edits": [(PODS, "    guest->is_host_lost = true;\n", "")],
     },
 ]

@@ -162,7 +162,7 @@ MUTANTS = [
         "name": "lost-guest-is-evicted-unrecorded",
         "scenario": "lost-evicted",
         "why": "the eviction of a lost guest passes for the deletion of its pod, and it boots fresh",
-        "edits": [(VK + "ops/eviction.c", "if (may_fail_over(op) &&", "if (may_fail_over(op) && vm &&")],
+        "edits": [(VK + "ops/eviction.c", "is_unknown = !vk_set_is_replaced(op);", "is_unknown = false;")],
     },
     {
         "name": "failed-pod-is-copied-from-its-tag",

@@ -2,6 +2,7 @@
 
 #include "api/cocoonpool.h"
 #include "base/text.h"
+#include "meta/state_loss.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
 #include "provider/guest/guest.h"
@@ -212,13 +213,19 @@ static int wait_for_record_of_node(struct vk_op *op, struct cc_err *err) {
     return hold(op, "the operator has not yet recorded the node that has the snapshot", err);
 }
 
-/* Only its record of the eviction tells the operator later that the guest was lost with its host, and not deleted. */
-static bool may_fail_over(const struct vk_op *op) {
-    const struct cc_strmap *annotations = &op->pod->base.meta.annotations;
+/* Once the pod is gone, only the set tells the operator that the guest was lost, and not deleted. The eviction may have
+ * been recorded before the loss, so the set's status has to show that too. */
+static int wait_until_loss_is_known(struct vk_op *op, struct cc_err *err) {
+    bool is_unknown = false;
 
-    return vk_registry(op->provider) && op->entry->state.phase != VK_PHASE_HIBERNATED && has_set(op) &&
-           vk_pod_has_id(op->pod) && cc_pod_fails_over(op->pod) &&
-           !cc_flag_is_set(annotations, CC_KEY_EVICTION_RECORDED);
+    if (!vk_registry(op->provider) || op->entry->state.phase == VK_PHASE_HIBERNATED || !has_set(op) ||
+        !vk_pod_has_id(op->pod) || !cc_pod_fails_over(op->pod))
+        return 0;
+    if (!cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_EVICTION_RECORDED))
+        is_unknown = !vk_set_is_replaced(op);
+    else if (cc_pod_has_id_of_lost_vm(op->entry->pod) && vk_set_expects_running_guest(op, &is_unknown, err) != 0)
+        return err->code;
+    return is_unknown ? hold(op, "the operator has not yet recorded the eviction of a guest that is lost", err) : 0;
 }
 
 int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
@@ -244,7 +251,7 @@ int vk_eviction_advance(struct vk_op *op, const struct vk_vm *vm, struct cc_err 
     if (!vk_registry(op->provider) && entry->state.phase == VK_PHASE_HIBERNATED && has_set(op) &&
         !cc_flag_is_set(&op->pod->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT) && !vk_set_is_replaced(op))
         return wait_for_record_of_node(op, err);
-    if (may_fail_over(op) && !vk_set_is_replaced(op))
-        return hold(op, "the operator has not yet recorded the eviction of a guest that is lost", err);
+    if (wait_until_loss_is_known(op, err) != 0)
+        return err->code;
     return wait_until_known(op, err);
 }

@@ -164,6 +164,20 @@ int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
     return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the CocoonSet of pod %s", op->entry->key);
 }
 
+int vk_set_expects_running_guest(struct vk_op *op, bool *ret, struct cc_err *err) {
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *guest;
+    size_t i;
+    int rc = read_set(op, &set, err);
+
+    *ret = false;
+    json_array_foreach (cc_json_path(set, "status", "guests", NULL), i, guest) {
+        if (cc_text_equal(cc_json_text(guest, "podUID"), op->pod->base.meta.uid) && !is_another_set(op, set))
+            *ret = !cc_json_bool(guest, "hibernated") && !cc_json_bool(guest, "hostLost");
+    }
+    return rc == 0 || rc == CC_NOT_FOUND ? 0 : cc_err_wrap(err, "read the CocoonSet of pod %s", op->entry->key);
+}
+
 int vk_set_read(struct vk_op *op, struct cc_object **ret, struct cc_err *err) {
     json_t *set cc_cleanup(cc_json_decref_p) = NULL;
     int rc = read_set(op, &set, err);

@@ -20,6 +20,8 @@ CC_YIELDS CC_MUST_USE int vk_set_keeps_discarded_guest(struct vk_op *op, bool *r
 /* Asks the API server; the pod must have a set. *ret: its status lists the pod's guest, as hibernated and not
  * resuming if a hibernate was requested, or the set is gone. */
 CC_YIELDS CC_MUST_USE int vk_set_knows_guest(struct vk_op *op, bool *ret, struct cc_err *err);
+/* Asks the API server; the pod must have a set. *ret: its status lists this pod's guest as running, and not as lost. */
+CC_YIELDS CC_MUST_USE int vk_set_expects_running_guest(struct vk_op *op, bool *ret, struct cc_err *err);
 /* Asks the API server; the pod must have a set. True: that exists, and was not being deleted when the pod was created.
  * False also when that is unknown. */
 CC_YIELDS bool vk_set_has_wanted_pod(struct vk_op *op);

@@ -201,11 +201,75 @@ static void edit_any(struct sim_world *world, struct sim_random *draw) {
         sim_user_edit_mounts(world, chosen->set, lists[sim_random_below(draw, CC_ARRAY_LENGTH(lists))]);
 }
 
+static bool is_mounted(const struct sim_world *world, const char *name) {
+    for (size_t i = 0; i < world->node_count; i++)
+        for (const struct fake_vm *vm = world->hosts[i]->vms; vm; vm = vm->next)
+            if (strstr(mounts_of(vm), name))
+                return true;
+    return false;
+}
+
+/* Without a call of the runtime, which could yield or be made to fail. */
+static void remove_image(struct fake_host *host, const char *name) {
+    struct fake_image **link = &host->images;
+
+    while (*link && !cc_text_equal((*link)->name, name))
+        link = &(*link)->next;
+    struct fake_image *image = *link;
+
+    if (image)
+        *link = image->next;
+    free(image);
+}
+
+struct cc_strlist sim_mounts_lose_data(struct sim_world *world, bool is_total, struct cc_arena *arena) {
+    struct cc_strlist tags = {0}, blobs = {0};
+
+    cc_memory_registry_tags(world->store, VK_PREPARED_REPOSITORY, arena, &tags);
+    for (size_t i = 0; i < tags.count; i++) {
+        const char *name = cc_arena_printf(arena, VK_PREPARED_REPOSITORY ":%s", tags.items[i]);
+        struct vk_prepared image;
+
+        if (!vk_prepared_parse(name, &image) || !image.is_data || (is_total && is_mounted(world, name)))
+            continue;
+        const char *blob = cc_memory_registry_blob(world->store, VK_PREPARED_REPOSITORY, image.digest, NULL);
+
+        if (!blob)
+            continue;
+        sim_trace(world, "registry", "%s is lost", name);
+        cc_strlist_add(&blobs, arena, cc_arena_strdup(arena, blob));
+        cc_memory_registry_drop_tag(world->store, VK_PREPARED_REPOSITORY, tags.items[i]);
+        cc_memory_registry_drop_blob(world->store, VK_PREPARED_REPOSITORY, image.digest);
+        for (size_t host = 0; is_total && host < world->node_count; host++)
+            remove_image(world->hosts[host], name);
+    }
+    return blobs;
+}
+
+/* With their tags, since the registry may collect its garbage. */
+void sim_mounts_restore_data(struct sim_world *world, const struct cc_strlist *backup) {
+    for (size_t i = 0; i < backup->count; i++) {
+        struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+        struct vk_prepared image = {.is_data = true};
+        size_t bytes = strlen(backup->items[i]);
+
+        cc_digest_of(backup->items[i], bytes, image.digest);
+        cc_memory_registry_put_blob(world->store, VK_PREPARED_REPOSITORY, backup->items[i], bytes);
+        cc_memory_registry_put_tag(
+            world->store, VK_PREPARED_REPOSITORY, vk_prepared_tag(&image, &arena),
+            cc_arena_printf(&arena, "{\"schemaVersion\":2,\"config\":{\"digest\":\"%s\",\"size\":%zu},\"layers\":[]}",
+                            image.digest, bytes));
+    }
+}
+
 void sim_mounts_run(void *arg) {
     struct sim_world *world = arg;
-    struct sim_random draw;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist backup = {0};
+    struct sim_random draw, losses;
 
     sim_random_init(&draw, world->options->seed, "authors of data");
+    sim_random_init(&losses, world->options->seed, "losses of data");
     if (!world->image_source || world->guests.on_firecracker || sim_random_below(&draw, 3) == 0)
         return;
     sim_mounts_begin(world);
@@ -213,5 +277,8 @@ void sim_mounts_run(void *arg) {
         sim_mounts_publish(world);
         if (sim_random_below(&draw, 2) == 0)
             edit_any(world, &draw);
+        sim_mounts_restore_data(world, &backup);
+        backup = sim_random_below(&losses, 3) == 0 ? sim_mounts_lose_data(world, true, &arena) : (struct cc_strlist){0};
     }
+    sim_mounts_restore_data(world, &backup);
 }

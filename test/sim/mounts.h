@@ -15,7 +15,12 @@ void sim_mounts_begin(struct sim_world *world);
 void sim_mounts_free(struct sim_world *world);
 /* Moves both tags to new data. */
 void sim_mounts_publish(struct sim_world *world);
-/* In some runs with plain images, it begins, and then moves tags and edits mounts while faults are on. */
+/* Removes the data images from the registry, and returns a backup of their blobs. is_total: only those that no VM
+ * uses, and from the hosts too. */
+struct cc_strlist sim_mounts_lose_data(struct sim_world *world, bool is_total, struct cc_arena *arena);
+void sim_mounts_restore_data(struct sim_world *world, const struct cc_strlist *backup);
+/* In some runs with plain images, it begins, and then moves tags, edits mounts and loses data images for a while, as
+ * long as faults are on. */
 CC_YIELDS void sim_mounts_run(void *world);
 /* Returns the field of a new set's agent, single-quoted and with a comma before it; "" = it has no mounts. */
 const char *sim_mounts_of_new_set(struct sim_world *world);

@@ -8,7 +8,6 @@
 #include "meta/keys.h"
 #include "mounts.h"
 #include "oci/reference.h"
-#include "runtime/image_name.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 #include "support/node/fake_images.h"
@@ -72,25 +71,6 @@ CC_YIELDS static void suspend(struct sim_world *world, bool on) {
 CC_YIELDS static void move(struct sim_world *world) {
     story_pin_away_from(world, story_node_of(world, "a-0"));
     settle(world);
-}
-
-/* Removes the tags and the blobs of all data images from the registry, and returns a backup of the blobs. */
-static struct cc_strlist lose_data(struct sim_world *world, struct cc_arena *arena) {
-    struct cc_strlist tags = {0}, blobs = {0};
-
-    cc_memory_registry_tags(world->store, VK_PREPARED_REPOSITORY, arena, &tags);
-    for (size_t i = 0; i < tags.count; i++) {
-        if (!cc_text_starts_with(tags.items[i], "data-"))
-            continue;
-        const char *digest = cc_arena_printf(arena, "sha256:%s", tags.items[i] + strlen("data-"));
-
-        cc_strlist_add(
-            &blobs, arena,
-            cc_arena_strdup(arena, cc_memory_registry_blob(world->store, VK_PREPARED_REPOSITORY, digest, NULL)));
-        cc_memory_registry_drop_tag(world->store, VK_PREPARED_REPOSITORY, tags.items[i]);
-        cc_memory_registry_drop_blob(world->store, VK_PREPARED_REPOSITORY, digest);
-    }
-    return blobs;
 }
 
 CC_YIELDS static void story_pause_and_move(struct sim_world *world) {
@@ -177,7 +157,7 @@ CC_YIELDS static void story_lost(struct sim_world *world) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
 
     begin(world);
-    lose_data(world, &arena);
+    sim_mounts_lose_data(world, false, &arena);
     move(world);
     end(world);
 }
@@ -196,7 +176,7 @@ CC_YIELDS static void story_missing(struct sim_world *world) {
     const char *home = cc_arena_strdup(&arena, story_node_of(world, "a-0"));
 
     suspend(world, true);
-    const struct cc_strlist backup = lose_data(world, &arena);
+    const struct cc_strlist backup = sim_mounts_lose_data(world, false, &arena);
 
     story_pin_away_from(world, home);
     story_suspend(world, false);
@@ -204,9 +184,19 @@ CC_YIELDS static void story_missing(struct sim_world *world) {
     for (int64_t ms = 0; ms < WAIT_MS && !names_the_mount(world); ms += POLL_MS)
         sim_sleep(world, POLL_MS);
     expect(world, !guest(world, "a-0") && names_the_mount(world), "the resume waits, and names the mount");
-    for (size_t i = 0; i < backup.count; i++)
-        cc_memory_registry_put_blob(world->store, VK_PREPARED_REPOSITORY, backup.items[i], strlen(backup.items[i]));
+    sim_mounts_restore_data(world, &backup);
     settle(world);
+    end(world);
+}
+
+/* The registry and the host lose the data, whose source still has the same files. */
+CC_YIELDS static void story_prepared_again(struct sim_world *world) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    begin(world);
+    suspend(world, true);
+    sim_mounts_lose_data(world, true, &arena);
+    suspend(world, false);
     end(world);
 }
 
@@ -245,5 +235,6 @@ SIM_SCENARIOS = {
     {"mounts-edit-refused", "a guest resumes if its namespace may not read a new mount", 2, story_edit_refused},
     {"mounts-lost", "a push stores a data image that the registry has lost", 2, story_lost},
     {"mounts-missing", "a resume waits for a missing data image, and loses nothing", 2, story_missing},
+    {"mounts-prepared-again", "a resume prepares a lost data image again", 1, story_prepared_again},
     {"mounts-old-runtime", "a host that cannot attach mounts starts no guest that has some", 2, story_old_runtime},
 };

@@ -243,7 +243,9 @@ CC_YIELDS static int prepare(struct job *job, const struct vk_image_source *sour
     int rc = find_result(job, tag, ret, err);
 
     if (rc == CC_NOT_FOUND) {
-        struct vk_image_task task cc_cleanup(vk_image_task_end) = {.image = job->image, .stage = VK_IMAGE_QUEUED};
+        /* A resume waits under the name of the image that it has lost. */
+        struct vk_image_task task cc_cleanup(vk_image_task_end) = {.image = cc_text_or(job->prepared, job->image),
+                                                                   .stage = VK_IMAGE_QUEUED};
 
         vk_image_task_begin(&images->tasks, &task);
         if (vk_gate_enter(&images->preparations, job->namespace, err) != 0)
@@ -413,44 +415,76 @@ CC_YIELDS static int resolve_data(void *ctx, const char *namespace, const char *
 
 /* --- lost images -------------------------------------------------------------------------------------------------- */
 
-/* A guest keeps its image when its namespace loses the right to it. But a pod's word is no proof of that image, so only
- * an origin that this host has recorded is exempt. */
-CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
-    struct job *job = arg;
-    const struct vk_image_sources *sources = &job->images->options.sources;
-    struct vk_image_access access = {.name = cached(job, VK_IMAGE_ORIGINS, job->prepared), .is_given = true};
+/* Its bytes name a prepared image, so no other result is ever used in its place. */
+CC_YIELDS static int prepare_same(struct job *job, const struct vk_image_access *access, struct cc_err *err) {
     struct vk_image_source source cc_cleanup(vk_image_source_close) = {0};
     const char *result = NULL;
-    int rc = access.name ? 0
-                         : vk_image_admit(sources, &job->images->cache, job->namespace, job->image, false, &job->arena,
-                                          &access, err);
+    int rc = vk_image_source_open(&source, &job->images->options.sources, access, err);
 
-    if (rc == 0)
-        rc = vk_image_source_open(&source, sources, &access, err);
     if (rc == 0 && !source.is_artifact)
         rc = prepare(job, &source, &result, err);
     if (rc == 0 && !cc_text_equal(result, job->prepared))
-        return cc_err_set(err, CC_CONFLICT, "the source or the boot layer has changed");
+        return cc_err_set(err, CC_CONFLICT, "the source%s has changed", job->is_data ? "" : " or the boot layer");
     return rc != 0 ? rc : check_durable(job->images, job->prepared, err);
+}
+
+/* A guest keeps its image when its namespace loses the right to it. But a pod's word is no proof of that image, so only
+ * an origin that this host has recorded is exempt. If that is gone, the name may lead to the same files again. */
+CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
+    struct job *job = arg;
+    struct vk_images *images = job->images;
+    struct vk_image_access access = {.name = cached(job, VK_IMAGE_ORIGINS, job->prepared), .is_given = true};
+    int rc = access.name ? prepare_same(job, &access, err) : CC_NOT_FOUND;
+
+    if (rc == 0 || rc == CC_CANCELED || !*job->image)
+        return rc;
+    rc = vk_image_admit(&images->options.sources, &images->cache, job->namespace, job->image, false, &job->arena,
+                        &access, err);
+    return rc != 0 ? rc : prepare_same(job, &access, err);
+}
+
+CC_YIELDS static int repair(struct vk_images *images, const char *namespace, const char *prepared, const char *image,
+                            struct cc_err *err) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    const struct vk_merger *merger = &images->options.merger;
+    struct vk_prepared lost;
+
+    if (parse_prepared(prepared, &lost, err) != 0)
+        return err->code;
+    if (!(lost.is_data ? merger->merge_data != NULL : merger->merge != NULL) ||
+        !(*image || vk_image_cache_get(&images->cache, VK_IMAGE_ORIGINS, prepared, &arena)))
+        return cc_err_set(err, CC_NOT_FOUND, "this host lacks its source or a boot layer");
+    return share_job(
+        images->flights, cc_arena_printf(&arena, "repair %s %s %s", namespace, prepared, image), run_repair,
+        &(struct job){
+            .images = images, .namespace = namespace, .image = image, .prepared = prepared, .is_data = lost.is_data},
+        err);
+}
+
+CC_YIELDS static int prepare_again(void *ctx, const char *namespace, const char *prepared, const char *image,
+                                   struct cc_err *err) {
+    const struct cc_err loss = *err;
+    struct cc_err why = {0};
+    int rc = repair(ctx, namespace, prepared, image, &why);
+
+    if (rc == 0)
+        return 0;
+    return cc_err_set(err, rc == CC_CANCELED ? rc : loss.code, "%s%s%.100s%s (preparing it again: %s)", loss.msg,
+                      *image ? ", or load the same files as " : "", image, *image ? " again" : "", why.msg);
 }
 
 CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepared, const char *image,
                              struct cc_err *err) {
     struct vk_images *images = ctx;
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const char *origin = cc_text_or(vk_image_cache_get(&images->cache, VK_IMAGE_ORIGINS, prepared, &arena), image);
     int rc = check_durable(images, prepared, err);
 
     if (rc != CC_NOT_FOUND)
         return rc;
     const struct cc_err loss = *err;
-    struct cc_err why = {.msg = "this host lacks its source or a boot layer"};
+    struct cc_err why = {0};
     CC_DEADLINE_MS(REPAIR_WAIT_MS);
 
-    if (*origin && images->options.merger.merge)
-        rc = share_job(images->flights, cc_arena_printf(&arena, "repair %s %s", namespace, prepared), run_repair,
-                       &(struct job){.images = images, .namespace = namespace, .image = origin, .prepared = prepared},
-                       &why);
+    rc = repair(images, namespace, prepared, image, &why);
     if (rc == 0)
         return 0;
     return cc_err_set(err, rc == CC_CANCELED ? rc : CC_UNAVAILABLE,
@@ -610,6 +644,7 @@ struct vk_image_preparer vk_images_port(struct vk_images *images) {
                                       .resolve_data = resolve_data,
                                       .confirm_data = confirm_data,
                                       .fetch = fetch,
+                                      .prepare_again = prepare_again,
                                       .confirm = confirm,
                                       .store_disk = store_disk,
                                       .is_split = is_split,

@@ -39,6 +39,11 @@ struct vk_image_preparer {
     CC_YIELDS int (*confirm_data)(void *ctx, const char *prepared, struct cc_err *err);
     /* Imports a prepared image from the registry, unless this host has it. */
     CC_YIELDS int (*fetch)(void *ctx, const char *namespace, const char *prepared, struct cc_err *err);
+    /* After NOT_FOUND from fetch, which *err holds: prepares the image again from its source, and returns 0 only if
+     * that gives the same bytes, which the host and the registry then have. image: the name that it may have been
+     * prepared from, or "". Otherwise *err gets the remedy and the cause. */
+    CC_YIELDS int (*prepare_again)(void *ctx, const char *namespace, const char *prepared, const char *image,
+                                   struct cc_err *err);
     /* 0 if the registry has the prepared image. A lost one is prepared again where that gives the same bytes.
      * image: the name that it may have been prepared from, or "". */
     CC_YIELDS int (*confirm)(void *ctx, const char *namespace, const char *prepared, const char *image,
@@ -74,7 +79,7 @@ CC_YIELDS CC_MUST_USE int vk_snapshots_image_for_run(struct vk_snapshots *snapsh
                                                      const char *image, bool force, struct cc_arena *arena,
                                                      const char **ret, struct cc_err *err);
 /* Fetches the snapshot's image if it is a prepared one, and otherwise is vk_snapshots_ensure_base_image. It never
- * prepares: a snapshot needs the very disk that its guest booted from. */
+ * resolves a name: a snapshot needs the very disk that its guest booted from. */
 CC_YIELDS CC_MUST_USE int vk_snapshots_image_for_clone(struct vk_snapshots *snapshots, const char *namespace,
                                                        const struct vk_snapshot_record *record, struct cc_err *err);
 

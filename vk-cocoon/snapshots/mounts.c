@@ -33,7 +33,11 @@ int vk_snapshots_fetch_mounts(struct vk_snapshots *snapshots, const char *namesp
     for (const struct cc_mount *mount = list.items; mount < list.items + list.count; mount++) {
         if (on_image)
             on_image(ctx, mount->prepared);
-        if (preparer->fetch(preparer->ctx, namespace, mount->prepared, err) == 0)
+        int rc = preparer->fetch(preparer->ctx, namespace, mount->prepared, err);
+
+        if (rc == CC_NOT_FOUND)
+            rc = preparer->prepare_again(preparer->ctx, namespace, mount->prepared, mount->image, err);
+        if (rc == 0)
             continue;
         /* Callers would take NOT_FOUND for the absence of the snapshot. */
         if (err->code == CC_NOT_FOUND)

@@ -19,7 +19,7 @@ MUTANTS = [
         "name": "mounts-not-fetched",
         "scenario": "mounts-move",
         "why": "a guest never resumes on another host",
-        "edits": [("vk-cocoon/snapshots/mounts.c", "if (preparer->fetch(", "if (*namespace || preparer->fetch(")],
+        "edits": [("vk-cocoon/snapshots/mounts.c", "int rc = preparer->fetch(", "int rc = *namespace ? 0 : preparer->fetch(")],
     },
     {
         "name": "mounts-loss-ignored",
@@ -44,5 +44,11 @@ MUTANTS = [
         "scenario": "mounts-old-runtime",
         "why": "a runtime that ignores mounts starts a guest that has some",
         "edits": [("vk-cocoon/runtime/mounts.c", "if (cc_strlist_has(&traits, CC_TRAIT_MOUNTS))", "if (traits.count > 0)")],
+    },
+    {
+        "name": "lost-data-is-not-prepared-again",
+        "scenario": "mounts-prepared-again",
+        "why": "a guest stays stopped although its data could be prepared",
+        "edits": [("vk-cocoon/snapshots/mounts.c", "if (rc == CC_NOT_FOUND)", "if (rc == CC_LIMIT)")],
     },
 ]

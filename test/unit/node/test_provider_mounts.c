@@ -259,6 +259,47 @@ static void the_vm_stays_while_no_one_has_its_data(void) {
     ck_assert(fake_host_has_vm(bench->host, N) && !cc_memory_registry_tag(bench->store, N, "hibernate"));
 }
 
+static void delete_source(void) {
+    cc_memory_registry_drop_tag(source, "r/data", "latest");
+    cc_memory_registry_collect(source);
+}
+
+static void a_resume_prepares_missing_data_again(void) {
+    publish("the same files");
+    const char *name = boot();
+
+    fake_host_set_vm_memory(bench->host, N, 7);
+    hibernate(true);
+    lose(name);
+    remove_from_host(name);
+    delete_source();
+    hibernate(false);
+    ck_assert(!fake_host_has_vm(bench->host, N));
+    publish("the same files");
+    provider_bench_drive(bench, 10 * (int64_t)SETTLE_MS);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
+    ck_assert(cc_text_equal(mounted().items[0].prepared, name) && is_durable(name));
+}
+
+static void a_resume_prepares_a_missing_root_image_again(void) {
+    boot();
+    const char *root = cc_arena_strdup(&arena, fake_vm_find(bench->host, N)->record->image);
+    struct cc_strlist tags = {0};
+
+    fake_host_set_vm_memory(bench->host, N, 7);
+    hibernate(true);
+    cc_memory_registry_tags(bench->store, VK_PREPARED_REPOSITORY, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        cc_memory_registry_drop_tag(bench->store, VK_PREPARED_REPOSITORY, tags.items[i]);
+    cc_memory_registry_collect(bench->store);
+    remove_from_host(root);
+    json_decref(cc_take(journal)); /* as on a host that has never had the image */
+    restart_images();
+    hibernate(false);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
+    ck_assert(fake_host_has_image(bench->host, root));
+}
+
 static void a_resume_waits_for_missing_data(void) {
     const char *name = boot();
     const struct vk_prepared image = parsed(name);
@@ -269,8 +310,11 @@ static void a_resume_waits_for_missing_data(void) {
     hibernate(true);
     lose(name);
     remove_from_host(name);
+    delete_source();
+    publish("other files");
     hibernate(false);
     expect_message("the snapshot is kept, and waits for the image of its mount /data: the registry lacks");
+    expect_message("or load the same files as " DATA " again");
     ck_assert(!fake_host_has_vm(bench->host, N) && provider_bench_tag_memory(bench, "hibernate") == 7);
     cc_memory_registry_put_blob(bench->store, VK_PREPARED_REPOSITORY, content, strlen(content));
     provider_bench_drive(bench, 10 * (int64_t)SETTLE_MS);
@@ -354,6 +398,8 @@ static void (*const tests[])(void) = {
     the_pod_cannot_name_the_data_image,
     a_push_stores_lost_data_again,
     the_vm_stays_while_no_one_has_its_data,
+    a_resume_prepares_missing_data_again,
+    a_resume_prepares_a_missing_root_image_again,
     a_resume_waits_for_missing_data,
     an_older_runtime_resumes_no_guest_with_mounts,
     a_host_keeps_the_data_of_vms_and_snapshots,

@@ -216,7 +216,7 @@ static int ensure_base_image(struct vk_op *op, struct vk_bring_up *work, const s
     if (!base->record || cc_text_is_empty(base->record->image))
         return 0;
     vk_image_wait_begin(&work->wait, op, base->record->image);
-    int rc = vk_snapshots_ensure_disks(op->provider->options.snapshots, op->entry->namespace, base, &is_complete, err);
+    int rc = vk_image_wait_for_disks(&work->wait, base, &is_complete, err);
     bool has_image = rc == 0;
 
     if (has_image)

@@ -1,6 +1,7 @@
 #include "provider/ops/image_wait.h"
 
 #include "base/text.h"
+#include "provider/ops/source_access.h"
 #include "provider/publish/refresh.h"
 #include "runtime/image_name.h"
 #include "snapshots/images.h"
@@ -70,6 +71,24 @@ void vk_image_wait_next(struct vk_image_wait *wait, const char *image) {
     cc_ignore(vk_pull_end(&wait->pull, 0), "it returns its argument");
     wait->image = image;
     vk_pull_begin(&wait->pull, wait->op->provider, wait->op->pod, image);
+}
+
+int vk_image_wait_for_disks(struct vk_image_wait *wait, const struct vk_clone_base *base, bool *ret_is_complete,
+                            struct cc_err *err) {
+    struct vk_op *op = wait->op;
+    struct vk_snapshots *snapshots = op->provider->options.snapshots;
+    const struct vk_image_preparer *preparer = vk_snapshots_preparer(snapshots);
+    const char *namespace = op->entry->namespace, *prepared = base->record->image;
+    int rc = vk_snapshots_ensure_disks(snapshots, namespace, base, ret_is_complete, err);
+
+    if (rc != CC_NOT_FOUND || !preparer || !vk_prepared_parse(prepared, NULL))
+        return rc;
+    /* In mode clone the pod names a snapshot, which is no source. */
+    bool names_source =
+        cc_text_equal(op->spec.mode, "run") && vk_source_check_image(op, op->spec.image, &(struct cc_err){0}) == 0;
+
+    rc = preparer->prepare_again(preparer->ctx, namespace, prepared, names_source ? op->spec.image : "", err);
+    return rc != 0 ? rc : vk_snapshots_ensure_disks(snapshots, namespace, base, ret_is_complete, err);
 }
 
 int vk_image_wait_end(struct vk_image_wait *wait, int rc, struct cc_err *err) {

@@ -6,6 +6,7 @@
 
 #include "provider/ops/op.h"
 #include "provider/publish/pull_events.h"
+#include "snapshots/disks.h"
 
 #define VK_IMAGE_WAIT_LONG_MS 500
 #define VK_LATE_LAUNCHES_AT_ONCE 16 /* after long waits, which the pod controller's limit no longer covers */
@@ -23,6 +24,9 @@ struct vk_image_wait {
 void vk_image_wait_begin(struct vk_image_wait *wait, struct vk_op *op, const char *image);
 /* The same wait continues for a further image, which is borrowed. */
 void vk_image_wait_next(struct vk_image_wait *wait, const char *image);
+/* vk_snapshots_ensure_disks, which also prepares a lost image again from the one that the pod names. */
+CC_YIELDS CC_MUST_USE int vk_image_wait_for_disks(struct vk_image_wait *wait, const struct vk_clone_base *base,
+                                                  bool *ret_is_complete, struct cc_err *err);
 /* rc: the result of the work. Returns it, or CANCELED or TIMEOUT of the wait for a slot to launch the VM. */
 CC_YIELDS CC_MUST_USE int vk_image_wait_end(struct vk_image_wait *wait, int rc, struct cc_err *err);
 /* After the launch. Zeroed storage is fine. */

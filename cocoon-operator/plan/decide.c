@@ -382,8 +382,10 @@ struct op_decision op_decide_urgent(const struct op_view *view, const struct op_
     if (state != OP_GUEST_FAILED && never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) &&
         !*cc_pod_annotation(pod, CC_KEY_RESUME_FROM))
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
+    /* A suspend also records a VM that has never been created. */
     if (state == OP_GUEST_STARTING && cc_pod_is_lifecycle_failed(pod) && !op_pod_has_vm(pod) &&
-        (cc_pod_may_hold_guest(pod) || op_reclaim_has(view->record, guest->vm_name)))
+        (cc_pod_may_hold_guest(pod) ||
+         (op_reclaim_has(view->record, guest->vm_name) && op_has_trace_of_guest(view, pod))))
         return (struct op_decision){.notice = OP_NOTICE_RESTORE_FAILED};
     return NOTHING;
 }

@@ -82,7 +82,9 @@ bool op_vm_was_never_created(const struct op_view *view, const struct cc_pod *po
         return true;
     /* A retry may begin before the node sees the request, and the phase must not follow it. A success has a VM id. */
     bool is_retry = cc_text_equal(lifecycle.state, CC_STATE_CREATING) && op_view_phase_is(view, OP_PHASE_SUSPENDED);
-    return (cc_pod_is_lifecycle_failed(pod) || is_retry) && reason == CC_POD_REASON_SOURCE_UNAVAILABLE &&
+    bool is_refused = reason == CC_POD_REASON_SOURCE_UNAVAILABLE || reason == CC_POD_REASON_DISK_FULL ||
+                      reason == CC_POD_REASON_MEMORY_PRESSURE;
+    return (cc_pod_is_lifecycle_failed(pod) || is_retry) && is_refused &&
            lifecycle.observed_generation >= view->set->base.meta.generation;
 }
 

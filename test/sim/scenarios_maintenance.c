@@ -240,6 +240,32 @@ void story_boot_deferred(struct sim_world *world) {
     finish(world);
 }
 
+static bool has_event(const struct sim_world *world, const char *reason) {
+    json_t *list cc_cleanup(cc_json_decref_p) = NULL;
+
+    fake_kube_request(world->api, "GET", "/api/v1/namespaces/" SIM_NAMESPACE "/events", NULL, NULL, &list);
+    return sim_find_by(cc_json_member(list, "items"), "reason", reason);
+}
+
+CC_YIELDS static void boot_refused(struct sim_world *world) {
+    sim_sleep(world, 5000); /* until the Node is registered */
+    sim_user_cordon(world, "node-0", true);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'network':'lan'}}}");
+    sim_sleep(world, 30000);
+    sim_user_cordon(world, "node-0", false);
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    story_suspend(world, true);
+    if (!story_await_phase(world, "Suspended", 120000) && is_plain(world))
+        sim_violation(world, "f", "a set that has never booted is not suspended");
+    story_suspend(world, false);
+    sim_sleep(world, 120000);
+    if (is_plain(world) && (!has_event(world, "CreateBringUpFailed") || has_event(world, "RestoreFailed")))
+        sim_violation(world, "f", "the events do not tell of a refused first boot");
+    story_delete_set(world);
+}
+
 /* The eviction has saved the guest on its node, and the policy changes before any operator has recorded that. */
 void story_discard_after_save(struct sim_world *world) {
     char node[NODE_BYTES];
@@ -380,6 +406,7 @@ CC_YIELDS static void deferred_boot_drained(struct sim_world *world) {
 }
 
 SIM_SCENARIOS = {
+    {"boot-refused", "a set whose network is refused is suspended and resumed", 1, boot_refused},
     {"local-boot-deferred-drained", "without a registry, a main that has not booted is drained", 1,
      deferred_boot_drained},
 };

@@ -127,4 +127,16 @@ MUTANTS = [
         "edits": [(PLAN + "decide.c", "has_vanished && cc_pod_is_hibernating(pod) && !guest->hold.hibernates",
                    "has_vanished && cc_pod_is_hibernating(pod)")],
     },
+    {
+        "name": "refused-boot-holds-up-a-suspend",
+        "scenario": "boot-refused",
+        "why": "a set that has never booted stays Suspending",
+        "edits": [(VK + "ops/source_access.c", "CC_POD_REASON_SOURCE_UNAVAILABLE", "CC_POD_REASON_ERROR")],
+    },
+    {
+        "name": "refused-boot-reports-a-snapshot",
+        "scenario": "boot-refused",
+        "why": "the set is told of a kept snapshot that does not exist",
+        "edits": [(PLAN + "decide.c", "guest->vm_name) && op_has_trace_of_guest(view, pod))", "guest->vm_name))")],
+    },
 ]

@@ -379,6 +379,14 @@ CC_YIELDS static struct fake_host *stall_late_copy(struct sim_world *world) {
     return home;
 }
 
+CC_YIELDS static void story_late_copy_forked(struct sim_world *world) {
+    stall_late_copy(world);
+    sim_sleep(world, INTERVAL_MS / 2 + SOON_MS);
+    expect(world, sim_fork_can_begin(world, "s" SIM_LOCAL_FORK), "a fork waits only a minute for this copy");
+    await_copy(world, "a-0");
+    end(world);
+}
+
 CC_YIELDS static void story_late_copy_suspended(struct sim_world *world) {
     stall_late_copy(world);
     story_suspend(world, true);
@@ -509,6 +517,7 @@ SIM_SCENARIOS = {
     {"v3-copies-space", "a copy follows the rule for space, and gives its space up", 1, story_copy_space},
     {"v3-copies-edited", "a set is edited more often than its copy takes", 1, story_copy_edited},
     {"v3-copies-late-suspended", "a fork waits for a late copy, and a suspend does not", 1, story_late_copy_suspended},
+    {"v3-copies-late-forked", "the fork's wait has a limit, and the guest is copied later", 1, story_late_copy_forked},
     {"v3-copies-late-drained", "nor does a drain", 2, story_late_copy_drained},
     {"v3-copies-late-deleted", "nor does a deletion", 1, story_late_copy_deleted},
     {"v3-copies-foreign-base", "an earlier cluster has left a base under the name", 1, story_copy_foreign_base},

@@ -168,4 +168,10 @@ MUTANTS = [
         "why": "the status denies a state that a failover would resume",
         "edits": [(LOOP, "    if (!*ret_is_found)\n", "    if (!pod)\n")],
     },
+    {
+        "name": "fork-waits-without-a-limit",
+        "scenario": "v3-copies-late-forked",
+        "why": "a copy that hangs holds up every fork of its guest",
+        "edits": [(COPY, "entry->capture.copy.insists = false;", "")],
+    },
 ]

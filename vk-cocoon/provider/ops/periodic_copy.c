@@ -25,6 +25,7 @@
 #include "provider/publish/events.h"
 
 #define PAUSE_POLL_MS 50
+#define WAIT_POLL_MS 1000
 
 struct copy {
     struct vk_op *op;
@@ -50,6 +51,44 @@ static bool is_wanted(const struct vk_entry *entry) {
 void vk_periodic_copy_end_if_unwanted(struct vk_entry *entry) {
     if (entry->inbox.action == VK_ACTION_COPY && !is_wanted(entry))
         vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
+}
+
+/* Counts how long a late copy has kept users waiting. */
+struct patience {
+    struct cc_timer timer;
+    struct vk_entry *entry;
+    int64_t left_ms;
+};
+
+static void poll_later(struct patience *patience) {
+    struct cc_loop *loop = patience->entry->provider->loop;
+
+    cc_timer_start(loop, &patience->timer, cc_mono_add_ms(cc_loop_now_mono(loop), WAIT_POLL_MS));
+}
+
+static void count_wait(struct cc_timer *timer) {
+    struct patience *patience = cc_container_of(timer, struct patience, timer);
+    struct vk_entry *entry = patience->entry;
+
+    if (entry->pod && keeps_user_waiting(entry))
+        patience->left_ms -= WAIT_POLL_MS;
+    if (patience->left_ms > 0) {
+        poll_later(patience);
+        return;
+    }
+    entry->capture.copy.insists = false;
+    vk_periodic_copy_end_if_unwanted(entry);
+}
+
+static void limit_wait(struct patience *patience, struct vk_entry *entry) {
+    int64_t delay_ms =
+        cc_mono_diff_ms(cc_now_mono(), entry->capture.copy.covered) - entry->provider->options.copy_interval_ms;
+
+    *patience = (struct patience){.timer.fire = count_wait,
+                                  .entry = entry,
+                                  .left_ms = MAX(VK_COPY_WAIT_MS_MIN, MIN(delay_ms / 8, VK_COPY_WAIT_MS_MAX))};
+    if (entry->capture.copy.insists)
+        poll_later(patience);
 }
 
 /* Both a save and the recovery from one would end that pause. */
@@ -156,10 +195,13 @@ CC_YIELDS static int copy_guest(struct vk_op *op, struct cc_err *err) {
 CC_YIELDS static void attempt(struct vk_op *op) {
     struct vk_entry *entry = op->entry;
     struct cc_err failure = {0};
+    struct patience patience;
 
     entry->capture.is_pre_copying = true;
     entry->capture.copy.must_yield = false;
+    limit_wait(&patience, entry);
     failure.code = copy_guest(op, &failure);
+    cc_timer_stop(op->provider->loop, &patience.timer);
     if (failure.code != 0 && (cc_fiber_is_canceled() || failure.code == CC_CANCELED || failure.code == CC_CONFLICT))
         cc_err_set(&failure, CC_CANCELED, "other operations have interrupted the copy");
     vk_interrupts_end(entry);

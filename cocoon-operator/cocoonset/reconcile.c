@@ -8,6 +8,7 @@
 #include "cocoonset/act/stranded.h"
 #include "cocoonset/conclude.h"
 #include "cocoonset/memory/checkpoints.h"
+#include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/memory/early_expiry.h"
 #include "cocoonset/memory/failover.h"
 #include "cocoonset/memory/late_pins.h"
@@ -103,6 +104,7 @@ CC_YIELDS static int observe_guests(struct op_pass *pass, struct cc_err *err) {
 /* What no request of the spec may hold up. */
 CC_YIELDS static int follow_pods(struct op_pass *pass, struct cc_err *err) {
     op_memory_pin(pass);
+    op_step_repairs(pass);
     int rc = op_sync_pods(pass, err);
     if (rc == 0)
         rc = op_step_stranded(pass, err);

@@ -14,6 +14,7 @@
 #include "snapshot/members.h"
 #include "store/copies.h"
 #include "store/namespaces.h"
+#include "store/repairs.h"
 #include "store/slots.h"
 
 #define WORKERS 4
@@ -214,13 +215,18 @@ CC_YIELDS static int run_steps(const struct op_snapshot *controller, struct op_s
                                                            : take(controller, reconcile, err);
 }
 
-CC_YIELDS static void report_failure(struct op_snapshot_reconcile *reconcile, const struct cc_err *failure) {
-    op_snapshot_event(reconcile, CC_EVENT_WARNING, OP_EVENT_RECONCILE_FAILED, failure->msg);
-    if (cc_cocoonsnapshot_is_finished(reconcile->snapshot) ||
+/* is_due: by op_failures_note. The status shows the wait for a repair at once, since a user's call waits too. */
+CC_YIELDS static void report_failure(struct op_snapshot_reconcile *reconcile, const struct cc_err *failure,
+                                     bool is_due) {
+    if (is_due)
+        op_snapshot_event(reconcile, CC_EVENT_WARNING, OP_EVENT_RECONCILE_FAILED, failure->msg);
+    if ((!is_due && !reconcile->awaits_repair) || cc_cocoonsnapshot_is_finished(reconcile->snapshot) ||
         cc_text_equal(reconcile->status.phase, CC_SNAPSHOT_FAILED) ||
         cc_text_equal(reconcile->status.phase, CC_SNAPSHOT_READY))
         return;
-    op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING, OP_EVENT_RECONCILE_FAILED, "%s", failure->msg);
+    op_snapshot_conclude(reconcile, CC_SNAPSHOT_PENDING,
+                         reconcile->awaits_repair ? OP_REASON_REPAIRING : OP_EVENT_RECONCILE_FAILED, "%s",
+                         failure->msg);
     cc_ignore(op_snapshot_write(reconcile, &(struct cc_err){0}), "the reconcile has failed already, and is retried");
 }
 
@@ -257,8 +263,8 @@ CC_YIELDS static int reconcile_key(void *ctx, const char *key, struct cc_reconci
     ret->requeue_after_ms = rc == 0 ? reconcile.requeue_after_ms : 0;
     if (rc == 0)
         op_failures_clear(controller->failures, key);
-    else if (!ret->requeue && op_failures_note(controller->failures, key, err))
-        report_failure(&reconcile, err);
+    else if (!ret->requeue)
+        report_failure(&reconcile, err, op_failures_note(controller->failures, key, err));
     if (rc == CC_UNSUPPORTED)
         cc_work_queue_add_after(controller->queue, key, OP_UNSUPPORTED_RECHECK_MS);
     op_snapshot_end(&reconcile);

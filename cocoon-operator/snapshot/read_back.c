@@ -28,22 +28,24 @@ int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile, const struct 
     if ((!op_stored_is_unread(stored) && !is_last_copy) || op_snapshot_is_for_fork(reconcile) ||
         (*member->source_digest && !keeps_a_dropped_guest(reconcile)))
         return 0;
-    const struct op_repair_watch watch = {.kube = reconcile->options->kube,
-                                          .subject = "the guest",
+    const struct op_repair_watch watch = {.subject = "the guest",
                                           .pod_name = member->pod_name,
                                           .may_wait = may_wait_for_repair,
                                           .warn = warn_of_damage,
                                           .ctx = reconcile};
-    const struct op_deferred_read read = {.registry = reconcile->options->registry,
+    const struct op_deferred_read read = {.kube = reconcile->options->kube,
+                                          .registry = reconcile->options->registry,
                                           .vm_name = member->vm_name,
                                           .queue = reconcile->queue,
                                           .object = &reconcile->first->base.meta,
                                           .slots = reconcile->read_backs,
-                                          .watch = *member->source_digest && !is_last_copy ? &watch : NULL};
+                                          .watch = *member->source_digest && !is_last_copy ? &watch : NULL,
+                                          .awaits_repair = &reconcile->awaits_repair};
     int rc = op_stored_read_back(&read, stored, err);
     if (rc != CC_PROTOCOL)
         return rc;
-    return !is_last_copy && may_wait_for_repair(reconcile)
-               ? cc_err_set(err, rc, "wait for its node to repair the snapshot of %s: %s", member->vm_name, err->msg)
-               : cc_snapshot_unusable(err, rc);
+    if (is_last_copy || !may_wait_for_repair(reconcile))
+        return cc_snapshot_unusable(err, rc);
+    const struct cc_err damage = *err;
+    return cc_err_set(err, rc, "%s", damage.msg); /* which is no longer final */
 }

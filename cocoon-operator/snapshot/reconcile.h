@@ -32,6 +32,7 @@ struct op_snapshot_reconcile {
     struct cc_mono quiet_at;     /* until then an abandoned write may still reach a tag; 0 = there was none */
     struct cc_mono absent_since; /* its Node has not listed the local capture since then; 0 = it does */
     bool is_awaited_in_registry; /* by a set that cannot use a local capture */
+    bool awaits_repair;          /* its error is damage that a node was asked to repair */
 };
 
 /* The wait for a write that may only just have begun. A node reads its pod right before it writes a manifest. */

@@ -8,30 +8,41 @@
 #include "store/copies.h"
 #include "store/slots.h"
 
-#define OP_REPAIR_PATIENCE_S 1800 /* a node begins its check ten minutes after the hibernate */
+#define OP_REPAIR_PATIENCE_S 1800 /* an older node begins its check only ten minutes after the hibernate */
+/* Reason Repairing (CocoonSnapshot, Pending): The guest's snapshot is damaged in the registry, and its node has been
+ * asked to push it again. The wait ends after 30 minutes. */
+/* Reason Repairing (Waiting): A rollback, reboot or discard waits for such a repair of the state that it keeps. */
+/* Reason Repairing (Restored): The rollback waits for such a repair. */
+#define OP_REASON_REPAIRING "Repairing"
 
 /* The manifest is marked as one whose read-back was deferred. */
 bool op_stored_is_unread(const struct op_stored *stored);
+/* Asks the node that pushed such a manifest to check and repair it now. False: that node has no pending check, so no
+ * repair will come. A failure counts as true, and the caller's next attempt repeats the request. */
+CC_YIELDS bool op_repair_request(const struct cc_kube *kube, const struct op_stored *stored);
+
+bool op_snapshot_awaits_repair(const struct cc_cocoonsnapshot *snapshot);
 
 /* For a guest that is kept even if it stays damaged, since a backup of the registry may have the blob. */
 struct op_repair_watch {
-    const struct cc_kube *kube;
-    const char *subject, *pod_name;          /* for the warning; subject is such as "the guest" */
+    const char *subject, *pod_name;          /* for the warning: such as "the guest", and its pod or NULL */
     CC_NO_YIELD bool (*may_wait)(void *ctx); /* called once damage is found: OP_REPAIR_PATIENCE_S has not passed */
     CC_NO_YIELD void (*warn)(void *ctx, const char *message); /* no repair will come */
     void *ctx;
 };
 /* All borrowed. */
 struct op_deferred_read {
+    const struct cc_kube *kube;
     const struct cc_registry *registry;
     const char *vm_name;
     struct cc_work_queue *queue; /* the reconcile of `object` moves to its background, and waits for one of `slots` */
     const struct cc_object_meta *object;
     struct op_slots *slots;
     const struct op_repair_watch *watch; /* may be NULL */
+    bool *awaits_repair;                 /* set if the error is damage that its node was asked to repair; may be NULL */
 };
-/* Downloads all blobs, and removes that mark from *stored if they are intact. Without a watch, damage is CC_PROTOCOL,
- * and cc_snapshot_is_unusable if a whole response has proved it.
+/* Downloads all blobs, and removes that mark from *stored if they are intact. Damage leads to op_repair_request.
+ * Without a watch, it is CC_PROTOCOL, and cc_snapshot_is_unusable if a whole response has proved it.
  * With one, *stored may become the node's repair; damage is CC_UNAVAILABLE while a repair may still come, and then 0
  * with a warning. After any other error, try again. */
 CC_YIELDS CC_MUST_USE int op_stored_read_back(const struct op_deferred_read *read, struct op_stored *stored,

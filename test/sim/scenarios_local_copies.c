@@ -8,10 +8,14 @@
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "quotas.h"
+#include "reboots.h"
 #include "scenarios.h"
+#include "support/node/fake_host_internal.h"
 
 #define FIRST_PACK 2 /* among the layers */
 #define PATIENCE_MS 900000
+#define PROMPT_MS (SIM_CHECK_DELAY_MS * 2 / 3) /* a repair that waits for its check to be due takes longer */
+#define POLL_MS 100
 #define FORK_SNAPSHOT "s" SIM_FOR_FORK
 
 static bool is_plain(const struct sim_world *world) {
@@ -107,6 +111,21 @@ CC_YIELDS static void hibernate_on_damage(struct sim_world *world, const struct 
         sim_violation(world, "n", "the hibernate has read its base back");
 }
 
+/* Fails a run without faults unless the set's status.FIELD names the damage, and is Completed soon after. */
+CC_YIELDS static void expect_prompt_repair(struct sim_world *world, const char *field) {
+    bool is_named = false, is_done = false;
+
+    for (int64_t ms = 0; ms < PROMPT_MS && !is_done; ms += POLL_MS) {
+        sim_sleep(world, POLL_MS);
+        const json_t *status = cc_json_path(sim_set(world, "a"), "status", field, NULL);
+
+        is_named |= cc_text_contains(cc_json_text(status, "message"), "is damaged");
+        is_done = cc_text_equal(cc_json_text(status, "phase"), "Completed");
+    }
+    if (is_plain(world) && !(is_named && is_done))
+        sim_violation(world, "n", "status.%s %s", field, is_done ? "has not named the damage" : "waits for a repair");
+}
+
 /* From the registry alone. */
 CC_YIELDS static void resume_without_copies(struct sim_world *world) {
     story_settle(world);
@@ -153,7 +172,11 @@ void story_deferred_deleted(struct sim_world *world) {
     hibernate_on_damage(world, &(struct sim_set_spec){.releases = world->encrypts, .policy = "always"});
     uint64_t memory = sim_ledger_tag_value(world, main_vm(world));
 
-    story_delete_set(world);
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, PROMPT_MS);
+    if (is_plain(world) && sim_set(world, "a"))
+        sim_violation(world, "n", "the deletion waits for a repair");
+    story_settle(world);
     if (sim_ledger_latest_value(world, main_vm(world)) < memory)
         sim_violation(world, "c", ":latest does not hold memory %llu", (unsigned long long)memory);
 }
@@ -162,9 +185,10 @@ void story_deferred_deleted(struct sim_world *world) {
 void story_deferred_snapshot(struct sim_world *world) {
     hibernate_on_damage(world, &(struct sim_set_spec){.policy = "never"});
     sim_user_snapshot(world, "s", "CocoonSet", "a", 0);
-    story_settle(world);
+    sim_sleep(world, PROMPT_MS);
     if (is_plain(world) && !is_ready(world, "s"))
         sim_violation(world, "j", "snapshot s is not ready");
+    story_settle(world);
     sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
 }
@@ -196,6 +220,7 @@ void story_deferred_rollback(struct sim_world *world) {
     sim_user_snapshot(world, "s", "CocoonSet", "b", 0);
     story_settle(world);
     sim_user_restore(world, "a", "s");
+    expect_prompt_repair(world, "restore");
     story_settle(world);
     expect_kept_intact(world, CC_KIND_REPLACED);
     sim_user_delete_set(world, "b");
@@ -247,3 +272,55 @@ void story_deferred_fork(struct sim_world *world) {
     fork_twice(world, FORK_SNAPSHOT, "node-1");
     delete_all(world, FORK_SNAPSHOT);
 }
+
+CC_YIELDS static void story_deferred_reboot(struct sim_world *world) {
+    world->hosts[0]->platform = SIM_BOOTS_DISKS;
+    sim_sleep(world, SIM_CHECK_DELAY_MS); /* until its Node shows that */
+    damage_trusted_pack(world, &(struct sim_set_spec){.policy = "never"});
+    sim_user_reboot(world, "a", NULL);
+    expect_prompt_repair(world, "reboot");
+    story_settle(world);
+    expect_kept_intact(world, CC_KIND_DISCARDED);
+    story_delete_set(world);
+}
+
+/* The second node finds the damage, and gets no good pages from the first. */
+CC_YIELDS static void story_deferred_elsewhere(struct sim_world *world) {
+    hibernate_on_damage(world, &(struct sim_set_spec){.releases = true, .node = "node-0", .policy = "never"});
+    world->peers_send_damage = true;
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'nodeName':'node-1'}}");
+    if (!story_await_phase(world, "Running", PROMPT_MS) && is_plain(world))
+        sim_violation(world, "n", "the resume waits for a repair");
+    story_settle(world);
+    story_delete_set(world);
+}
+
+/* An earlier set has left an intact :latest. The host with the only good copy is lost, and its Node stays. */
+CC_YIELDS static void story_deferred_unrepaired(struct sim_world *world) {
+    const struct sim_set_spec spec = {.releases = true, .node = "node-0", .policy = "always"};
+
+    story_create(world, &spec);
+    story_delete_set(world);
+    uint64_t earlier = sim_ledger_latest_value(world, main_vm(world));
+
+    hibernate_on_damage(world, &spec);
+    sim_ledger_permit(world, sim_ledger_of_pod(world, "a-0"), "its only intact copy was lost");
+    sim_host_lose(world, 0);
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, PATIENCE_MS);
+    if (is_plain(world) && !sim_set(world, "a"))
+        sim_violation(world, "n", "the deletion has not waited for the host");
+    sim_sleep(world, 2 * (int64_t)PATIENCE_MS);
+    if (is_plain(world) && (sim_set(world, "a") || !is_damaged(world, CC_TAG_LATEST) ||
+                            sim_ledger_value_at(world, main_vm(world), CC_TAG_PREVIOUS) != earlier))
+        sim_violation(world, "n", "the deletion has not ended with both snapshots kept");
+    sim_user_delete_node(world, "node-0");
+    sim_host_replace(world, 0);
+    story_settle(world);
+}
+
+SIM_SCENARIOS = {
+    {"v3-deferred-reboot", "the hibernate for a reboot reuses a damaged pack", 1, story_deferred_reboot},
+    {"v3-deferred-elsewhere", "a guest with a damaged snapshot resumes on another host", 2, story_deferred_elsewhere},
+    {"v3-deferred-unrepaired", "a set is deleted whose snapshot no node repairs", 2, story_deferred_unrepaired},
+};

@@ -130,13 +130,13 @@ static bool is_of_late_pod(const struct tagged *hibernate, const struct tagged *
            cc_succession_of(&hibernate->parsed->annotations, &latest->parsed->annotations) == CC_SUCCESSION_LATE_POD;
 }
 
-/* A node repairs only :hibernate, so that tag stays until it is intact. */
+/* A node repairs only :hibernate, so that tag stays while a repair may come. */
 CC_YIELDS static int read_back(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
-                               struct cc_err *err) {
+                               bool *ret_is_damaged, struct cc_err *err) {
     struct op_stored borrowed = {.manifest = hibernate->parsed};
     if (!op_stored_is_unread(&borrowed) || *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM))
         return 0;
-    return op_pass_read_back(pass, vm_name, NULL, &borrowed, err);
+    return op_pass_read_back_last(pass, vm_name, hibernate->id.digest, ret_is_damaged, err);
 }
 
 static int await_pending_save(struct op_pass *pass, const char *vm_name, const struct tagged *latest,
@@ -186,7 +186,8 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
     }
     if (await_pending_save(pass, vm_name, latest, err) != 0)
         return err->code;
-    if (read_back(pass, vm_name, hibernate, err) != 0)
+    bool is_unrepaired = false;
+    if (read_back(pass, vm_name, hibernate, &is_unrepaired, err) != 0)
         return err->code;
     /* Its writer may have ended before it had checked the blobs. A copy that is incomplete has no memory of its own. */
     bool is_copy = *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM);
@@ -196,9 +197,10 @@ CC_YIELDS static int replace_latest(struct op_pass *pass, const char *vm_name, c
     bool is_damaged = cc_snapshot_is_unusable(rc, err);
     if (is_damaged ? is_copy : rc != 0)
         return is_damaged ? 0 : rc;
-    rc = is_damaged || is_in_doubt || may_be_newer(latest, deleted) || is_of_late_pod(hibernate, latest)
-             ? keep_as_previous(pass, vm_name, latest, err)
-             : 0;
+    rc =
+        is_damaged || is_unrepaired || is_in_doubt || may_be_newer(latest, deleted) || is_of_late_pod(hibernate, latest)
+            ? keep_as_previous(pass, vm_name, latest, err)
+            : 0;
     return rc != 0 ? rc : put_tag(registry, vm_name, CC_TAG_LATEST, hibernate, err);
 }
 

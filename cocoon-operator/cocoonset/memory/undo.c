@@ -52,8 +52,7 @@ CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct op_snapsh
     const struct cc_snapshot_member *member = plan->members;
     const char *tag = tag_instead_of(plan->name, member->pod_name), *cause = cc_arena_strdup(&pass->arena, err->msg);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    const struct op_repair_watch watch = {.kube = pass->controller->options.kube,
-                                          .subject = "the discarded guest",
+    const struct op_repair_watch watch = {.subject = "the discarded guest",
                                           .pod_name = member->pod_name,
                                           .may_wait = may_wait_for_repair,
                                           .warn = warn_of_damage,

@@ -13,6 +13,7 @@
 #include "meta/keys.h"
 #include "pods/live.h"
 #include "store/copies.h"
+#include "store/repairs.h"
 
 #define HASH_DIGITS 10
 
@@ -44,6 +45,8 @@ CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, c
              cc_snapshot_has_local_capture(&cc_cocoonsnapshot_of(after)->status) &&
          op_snapshot_lacks_space(cc_cocoonsnapshot_of(before)) ==
              op_snapshot_lacks_space(cc_cocoonsnapshot_of(after)) &&
+         op_snapshot_awaits_repair(cc_cocoonsnapshot_of(before)) ==
+             op_snapshot_awaits_repair(cc_cocoonsnapshot_of(after)) &&
          cc_text_equal(cc_cocoonsnapshot_of(before)->status.phase, cc_cocoonsnapshot_of(after)->status.phase)))
         return;
     const char *source = index_by_set(object, &arena);

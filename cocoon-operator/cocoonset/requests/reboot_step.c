@@ -3,6 +3,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/status_writes.h"
 
@@ -32,6 +33,8 @@ int op_reboot_show(struct op_pass *pass, struct cc_err *err) {
     struct cc_reboot_status wanted = {reboot->id, phase, reboot->reason, reboot->message,
                                       reboot->is_synced && has_disk};
 
+    if (op_reboot_is_active(reboot))
+        wanted.message = cc_text_or(op_pass_awaited_repair(pass), wanted.message);
     if (reboot->stage == OP_REBOOT_NONE && !cc_text_equal(shown->phase, CC_REBOOT_REBOOTING))
         return 0;
     if (reboot->stage == OP_REBOOT_NONE)

@@ -23,6 +23,7 @@
 #include "oci/snapshot.h"
 #include "plan/status.h"
 #include "store/copies.h"
+#include "store/repairs.h"
 #include "store/tags.h"
 
 #define MESSAGE_BYTES_MAX 1024
@@ -396,6 +397,9 @@ CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, c
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
     if (!kept)
         return create_replaced(pass, progress, &plan, err);
+    if (op_snapshot_awaits_repair(kept))
+        return advance(pass, progress, progress->status.phase, OP_REASON_REPAIRING, cc_cocoonsnapshot_message(kept),
+                       err);
     if (!cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta))
         return 0;
     *ret_is_kept = has_copies(pass, plan.name, work);

@@ -73,8 +73,7 @@ MUTANTS = [
         "name": "latest-copies-unread-packs",
         "scenario": "v3-encrypted-deferred-deleted",
         "why": "a deleted set leaves a damaged :latest, and the tag that its node would repair is deleted",
-        "edits": [(OP + "memory/keep_latest.c", "if (read_back(pass, vm_name, hibernate, err) != 0)",
-                   "if (!pass && read_back(pass, vm_name, hibernate, err) != 0)")],
+        "edits": [(OP + "memory/keep_latest.c", "if (read_back(pass, vm_name,", "if (!pass && read_back(pass, vm_name,")],
     },
     {
         "name": "latest-forgets-the-repair",
@@ -108,5 +107,29 @@ MUTANTS = [
         "scenario": "v3-deferred-fork",
         "why": "after a restart, a fork's damaged snapshot cannot be repaired",
         "edits": [(VK + "host/local_snapshots.c", "if (vk_check_retains(provider, name))", "if (!provider)")],
+    },
+    {
+        "name": "repair-is-not-requested",
+        "scenario": "v3-deferred-rollback",
+        "why": "a rollback keeps its guest stopped until the check is due",
+        "edits": [("cocoon-operator/store/repairs.c", "if (!cc_text_contains(urgent, mark))", "if (!*mark)")],
+    },
+    {
+        "name": "urgent-check-is-not-due",
+        "scenario": "v3-deferred-reboot",
+        "why": "so does a reboot",
+        "edits": [(HOST + "pending_checks.c", "check->due = (struct cc_mono){0};", "continue;")],
+    },
+    {
+        "name": "failed-resume-requests-no-repair",
+        "scenario": "v3-deferred-elsewhere",
+        "why": "so does a resume on another host",
+        "edits": [(OP + "memory/deferred_read.c", "if (*id.digest &&", "if (!*id.digest &&")],
+    },
+    {
+        "name": "damaged-latest-replaces-a-sound-one",
+        "scenario": "v3-deferred-unrepaired",
+        "why": "a deletion that ends its wait for a repair loses the earlier :latest",
+        "edits": [(OP + "memory/deferred_read.c", "deletion->is_damaged = true;", "")],
     },
 ]

@@ -147,6 +147,10 @@ CC_YIELDS static int announce(struct vk_provider *provider, struct cc_err *err) 
     if (cc_json_bool(cc_json_member(node, "spec"), "unschedulable"))
         for (struct vk_check *check = checks->first; check; check = check->next)
             hasten(checks, check);
+    /* A user waits for these, so they also precede the checks that are due already. */
+    for (struct vk_check *check = checks->first; check; check = check->next)
+        if (cc_text_contains(cc_json_text(cc_json_member(metadata, "annotations"), CC_KEY_URGENT_CHECKS), check->mark))
+            check->due = (struct cc_mono){0};
     if (is_wanted != (cc_json_path(metadata, "annotations", CC_KEY_PENDING_CHECKS, NULL) != NULL)) {
         json_t *patch cc_cleanup(cc_json_decref_p) =
             json_pack("{s:{s:s*, s:{s:s?}}}", "metadata", "resourceVersion", cc_json_text(metadata, "resourceVersion"),

@@ -47,8 +47,9 @@ bool vk_check_retains(struct vk_provider *provider, const char *snapshot);
  * epoch, so the pod has to see it, or its own next save would get the same one. Fails only when it is interrupted. */
 CC_YIELDS CC_MUST_USE int vk_check_await_repair(struct vk_provider *provider, const char *vm_name, struct cc_err *err);
 
-/* For the one fiber that runs the checks. Frees those that have ended, updates the journal and the Node, and makes all
- * checks due if the Node is cordoned. Failures are logged. False: nothing is left to do until checks.changed is set. */
+/* For the one fiber that runs the checks. Frees those that have ended, updates the journal and the Node, and makes the
+ * urgent checks due, or all if the Node is cordoned. Failures are logged. False: nothing is left to do until
+ * checks.changed is set. */
 CC_YIELDS bool vk_checks_sync(struct vk_provider *provider);
 
 #endif

@@ -14,7 +14,7 @@
 #include "provider/state/backoff.h"
 #include "snapshots/repair.h"
 
-#define POLL_MS 5000 /* of the Node, for a cordon */
+#define POLL_MS 5000 /* of the Node, for a cordon or an urgent check */
 #define RETRY_LONGEST_MS 300000
 #define MESSAGE_BYTES 512
 

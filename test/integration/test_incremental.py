@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, Suite, cocoonset, expect, expect_in, run_suites  # noqa: E402
+from cases import PATIENCE, Suite, cocoonset, cocoonsnapshot, expect, expect_in, run_suites  # noqa: E402
 from cluster import TOOLBOX_IMAGE, enter_namespace, wait  # noqa: E402
 from test_named_snapshots import end_undo
 
@@ -181,14 +181,30 @@ def discard_waits_only_while_a_repair_can_come(case):
     case.suspend()
     case.watch.ignore(case.vm_name())
     home.cocoon("snapshot", "rm", case.vm_name())
-    case.edit(suspend=False, agent={"image": TOOLBOX_IMAGE})
-    wait("the copy waits", PATIENCE, lambda: "wait for its node to repair" in json.dumps(case.api.must("GET", case.snapshots)))
-    expect("pods meanwhile", case.pods(), {})
     home.vk.kill()
-    home.vk.start()  # which makes the check due
+    case.edit(suspend=False, agent={"image": TOOLBOX_IMAGE})
+    case.await_condition("Repairing: ", f"is damaged in the registry, and waits for node {home.name} to repair it")
+    expect("pods meanwhile", case.pods(), {})
+    home.vk.start()
     case.await_running()
     expect_in("the loss", "it is kept as CocoonSnapshot", case.await_loss("demo-0", "ImageChanged")["message"])
     wait("the Warning", PATIENCE, lambda: any("no node repairs" in text and pack in text for text in case.warnings("SnapshotDamaged")))
+
+
+def call_has_the_damage_repaired(case):
+    """The node's own check would begin only after ten minutes."""
+    home = case.add_node()
+    start_with_data(case, cocoonset())
+    case.suspend()
+    resume(case, home)
+    pack, _ = damage_first_pack(case, "base")
+    case.suspend()
+    case.api.must("POST", case.snapshots, cocoonsnapshot("kept"))
+    status = wait("the snapshot is ready", PATIENCE, lambda: (
+        found := case.api.must("GET", f"{case.snapshots}/kept").get("status", {})).get("readyToUse") and found)
+    layers = case.cluster.manifest(case.vm_name(), status["tag"])[0]["layers"]
+    expect("it needs the damaged pack", pack in [layer["digest"] for layer in layers], False)
+    expect_in("metrics", 'cocoon_vk_snapshot_check_total{result="repaired"} 1\n', case.cluster.metrics(home))
 
 
 def damaged_snapshot_is_kept(case):
@@ -321,8 +337,8 @@ def wait_shows_progress(case):
 SUITE = Suite([only_changes_move, outdated_packs_are_dropped, damaged_base_is_not_used, damaged_snapshot_is_kept,
                peer_stands_in_for_a_damaged_snapshot, forks_share_their_baseline,
                latest_is_a_template, wait_shows_progress, drain_waits_for_the_repair,
-               discard_waits_only_while_a_repair_can_come, peer_sends_its_copy, peer_is_dead, peer_does_not_respond,
-               peer_has_a_damaged_copy])
+               discard_waits_only_while_a_repair_can_come, call_has_the_damage_repaired, peer_sends_its_copy, peer_is_dead,
+               peer_does_not_respond, peer_has_a_damaged_copy])
 
 if __name__ == "__main__":
     enter_namespace()

@@ -3,6 +3,7 @@
 import functools
 import json
 import pathlib
+import shutil
 import subprocess
 import sys
 
@@ -79,6 +80,29 @@ def mounts_of_a_second_namespace(case):
     expect("the stranger's VMs", sum(stranger.namespace in name for name in scene.node.vms()), 1)
     forged = {"metadata": {"annotations": {VM + "mounted": "[]"}}}
     expect("a tenant may hide a mount", scene.user.api.call("PATCH", f"{case.core}/pods/demo-0", forged, "application/merge-patch+json")[0] < 300, False)
+
+
+def lost_data_is_loaded_again(case):
+    """The registry loses the loaded image and the prepared one, and the guest resumes on a host that has neither."""
+    scene, admin = Scene(case, COCOON_SIM_PROFILE="cocoon-qemu"), Administrator(case)
+    other, folder = case.add_node(**scene.settings), admin.dir / "data"
+    folder.mkdir()
+    (folder / "file").write_text(case.namespace)
+    admin.image("load", "./data", "data:1", "-n", case.namespace)
+    scene.boot("demo", scene.publish("app"), mounts=[{"image": "data:1", "mountPath": "/data"}])
+    guests, mounted = case.boot_ids(), case.pods()["demo-0"]["metadata"]["annotations"][VM + "mounted"]
+    case.edit(hibernatePolicy="release")
+    case.suspend()
+    stored, digits = case.cluster.dir / "registry/docker/registry/v2/repositories", json.loads(mounted)[0]["prepared"][-64:]
+    for pattern in (f"namespaces/{case.namespace}/data", f"prepared-images/_layers/sha256/{digits}", f"tags/data-{digits}"):
+        [lost] = stored.rglob(pattern)
+        shutil.rmtree(lost)
+    case.edit(suspend=False, nodeName=other.name)
+    scene.await_message("demo", "or load the same files as data:1 again")
+    admin.image("load", "./data", "data:1", "-n", case.namespace)
+    case.await_running_on(other)
+    case.expect_kept(guests)
+    expect("its mounts", case.pods()["demo-0"]["metadata"]["annotations"][VM + "mounted"], mounted)
 
 
 def the_cli_gets_no_login(case):
@@ -215,7 +239,7 @@ def images_of_the_last_release(case):
         run_operator(cluster.build)
 
 
-SUITE = Suite([second_namespace, mounts_of_a_second_namespace, the_cli_gets_no_login, guests_outlast_their_item],
+SUITE = Suite([second_namespace, mounts_of_a_second_namespace, lost_data_is_loaded_again, the_cli_gets_no_login, guests_outlast_their_item],
               alone=[later_namespace, images_of_the_last_release], cluster_class=TenantCluster)
 
 if __name__ == "__main__":

@@ -560,7 +560,9 @@ CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
 
 CC_YIELDS static int run_collector(void *arg, struct cc_err *err) {
     struct app *app = arg;
-    return op_collector_run(&(struct op_collector){retention_of(app), &app->kube, &app->registry}, err);
+    return op_collector_run(&(struct op_collector){retention_of(app), &app->kube, &app->registry,
+                                                   op_options_discard_retention_s(app->options)},
+                            err);
 }
 
 CC_YIELDS static int run_relocation(void *arg, struct cc_err *err) {
@@ -592,7 +594,7 @@ CC_YIELDS static int run_controllers(struct app *app, struct cc_err *err) {
     if (app->has_registry)
         cc_ignore(cc_group_go(&group, "image owners", op_image_owners_run, &app->image_owners, NULL),
                   "the error comes with the wait");
-    if (app->has_registry && retention_of(app).seconds > 0)
+    if (app->has_registry && !cc_text_is_empty(app->options->retention_namespace))
         cc_ignore(cc_group_go(&group, "retention", run_collector, app, NULL), "the error comes with the wait");
     return cc_group_wait(&group, err);
 }

@@ -95,7 +95,7 @@ const char *op_options_usage(void) {
            "                                       0 is unlimited (default 16)\n"
            "  --latest-retention DURATION          how long the :latest of a deleted set stays; 0s is for ever\n"
            "                                       (LATEST_RETENTION, default 0s)\n"
-           "  --retention-namespace NAME           the namespace that records the tags of --latest-retention, in\n"
+           "  --retention-namespace NAME           the namespace that records the tags which are to expire, in\n"
            "                                       which users must not be able to write (RETENTION_NAMESPACE)\n"
            "  --guest-range CIDR                   each VM host gets a subnet of this range\n"
            "  --host-labels KEY=VALUE,...          the Nodes that get a subnet (default all)\n"

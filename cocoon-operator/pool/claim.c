@@ -233,7 +233,7 @@ CC_YIELDS static int record_for_backups(struct op_claim_reconcile *reconcile, st
 
 CC_YIELDS static int serve(struct op_claim_reconcile *reconcile, struct cc_err *err) {
     int rc = follow_set(reconcile, err);
-    if (rc != 0 && !op_is_refusal(err))
+    if (rc != 0 && !op_pool_is_refusal(err))
         return rc;
     if (rc != 0)
         op_claim_not_ready(reconcile, CC_CLAIM_BLOCKED, err->msg);

@@ -102,7 +102,7 @@ void op_pool_event(const struct op_pool *controller, const struct cc_kube_resour
     cc_event_record(controller->options.events, &about, type, reason, "%s", message);
 }
 
-bool op_is_refusal(const struct cc_err *err) {
+bool op_pool_is_refusal(const struct cc_err *err) {
     return err->code == CC_DENIED || (err->code == CC_INVALID && !err->uid_mismatch);
 }
 

@@ -86,7 +86,7 @@ struct cc_kube_ref op_ref_of(const struct cc_kube_resource *kind, const struct c
 void op_pool_event(const struct op_pool *controller, const struct cc_kube_resource *kind,
                    const struct cc_object *object, enum cc_event_type type, const char *reason, const char *message);
 /* The API server has refused the request, so it cannot take effect later. */
-bool op_is_refusal(const struct cc_err *err);
+bool op_pool_is_refusal(const struct cc_err *err);
 /* Deletes exactly that version, or returns CONFLICT. An object that is gone is no error. */
 CC_YIELDS CC_MUST_USE int op_delete_version(const struct op_pool *controller, const struct cc_kube_resource *kind,
                                             const struct cc_object *object, struct cc_err *err);

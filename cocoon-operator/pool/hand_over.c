@@ -91,7 +91,7 @@ CC_YIELDS static int create_set(struct op_claim_reconcile *reconcile, const stru
     json_t *response cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_object *created = NULL;
     int rc = cc_kube_create(reconcile->controller->options.kube, &ref, set, &response, err);
-    if (rc == 0 || !op_is_refusal(err))
+    if (rc == 0 || !op_pool_is_refusal(err))
         reconcile->notes->created = cc_xstrdup(name);
     if (rc == 0)
         rc = cc_cocoonset_decode(response, &created, err);
@@ -207,7 +207,7 @@ int op_hand_over(struct op_claim_reconcile *reconcile, struct cc_err *err) {
     for (int i = 1; i < ATTEMPTS_MAX && rc != 0 && cc_kube_is_superseded(err) && reconcile->notes->candidate; i++)
         rc = attempt(reconcile, err);
     /* A claim whose hand-over a policy refuses must not keep the set from the others. */
-    if (reconcile->set || (rc != 0 && op_is_refusal(err) && reconcile->notes->candidate))
+    if (reconcile->set || (rc != 0 && op_pool_is_refusal(err) && reconcile->notes->candidate))
         op_claim_leave_line(reconcile->controller, reconcile->notes);
     return rc;
 }

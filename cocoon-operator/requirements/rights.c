@@ -104,7 +104,7 @@ static json_t *list_rights(const struct op_options *options, const char *lease_n
         {"policy", "poddisruptionbudgets", "list watch create delete", NULL, guards, cc_text_is_empty(guards)},
         {"", "podtemplates", "get list watch", NULL, guards, !options->is_autoscaled},
         {"", "configmaps", "list create delete", NULL, options->retention_namespace,
-         op_options_latest_retention_s(options) <= 0},
+         cc_text_is_empty(options->retention_namespace)},
         {"", "configmaps", "create", NULL, activator, cc_text_is_empty(activator)},
         {"", "configmaps", "get update", "cocoon-activator-ports", activator, cc_text_is_empty(activator)},
         {"", "secrets", "list watch patch", "cocoon-host-network", options->node_namespace,

@@ -3,6 +3,7 @@
 #include "api/cocoonsnapshot.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/kept.h"
 #include "obs/log.h"
 #include "oci/reference.h"
 #include "retention/uses.h"
@@ -17,14 +18,22 @@ struct collection {
     struct cc_mono sets_listed;
 };
 
+static bool is_due(const struct collection *collection, const struct op_retention_record *record) {
+    int64_t seconds = collection->collector->policy.seconds;
+    struct cc_kept kept = {.expiry = record->expires, .is_needed = op_uses_need(collection->uses, record)};
+
+    if (cc_wall_is_set(record->deleted) && seconds > 0)
+        kept.expiry.ns = record->deleted.ns + (seconds * CC_NS_PER_S);
+    return cc_kept_may_go(&kept, (struct cc_kept_event){.now = cc_now_wall()});
+}
+
 static int add_if_due(void *ctx, const json_t *item, struct cc_err *err CC_UNUSED) {
     struct collection *collection = ctx;
     struct op_retention_record record;
 
     if (!op_retention_record_read(item, &record))
-        cc_log_warn("malformed record of a :latest ignored", CC_KV("configmap", record.name));
-    else if (record.deleted.ns <= cc_now_wall().ns - collection->collector->policy.seconds * CC_NS_PER_S &&
-             !op_uses_need(collection->uses, &record) && json_array_size(collection->due) < OP_COLLECT_TAGS_MAX)
+        cc_log_warn("malformed record of a tag ignored", CC_KV("configmap", record.name));
+    else if (is_due(collection, &record) && json_array_size(collection->due) < OP_COLLECT_TAGS_MAX)
         cc_json_append_new(collection->due, json_deep_copy(item));
     return 0;
 }
@@ -56,32 +65,26 @@ CC_YIELDS static int narrow_to_unused(struct collection *collection, struct cc_e
     return rc != 0 ? rc : list_due(collection, err);
 }
 
-CC_YIELDS static int delete_tags(const struct cc_registry *registry, const char *vm_name, const char *tag,
-                                 struct cc_err *err) {
-    bool was_present = false;
-    int rc = op_collect_template(registry, vm_name, tag, &was_present, NULL, err);
-
-    if (rc == 0 && was_present)
-        cc_log_info("expired tag deleted", CC_KV("vm", vm_name), CC_KV("tag", tag));
-    return rc;
-}
-
 /* A tag with another digest was pushed since, and is not the record's to delete. */
 CC_YIELDS static int expire(const struct op_collector *collector, const struct op_retention_record *record,
                             struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    bool is_hibernated = false;
-    int rc = cc_registry_has_tag(collector->registry, record->vm_name, CC_TAG_HIBERNATE, &is_hibernated, err);
+    bool is_hibernated = false, was_present = false;
+    int rc = cc_wall_is_set(record->deleted)
+                 ? cc_registry_has_tag(collector->registry, record->vm_name, CC_TAG_HIBERNATE, &is_hibernated, err)
+                 : 0;
 
     if (rc != 0 || is_hibernated)
         return rc;
     rc = op_stored_read(collector->registry, record->vm_name, record->tag, &stored, err);
     if (rc == 0 && stored.manifest && cc_text_equal(stored.digest, record->digest))
-        rc = delete_tags(collector->registry, record->vm_name, record->tag, err);
+        rc = op_collect_template(collector->registry, record->vm_name, record->tag, &was_present, NULL, err);
     else if (rc == 0 && !stored.manifest)
         rc = op_collect_base(&(struct op_collection){collector->registry, .vm_name = record->vm_name},
                              cc_arena_printf(&arena, CC_TAG_BASE_OF "%s", record->tag), err);
+    if (rc == 0 && was_present)
+        cc_log_info("expired tag deleted", CC_KV("vm", record->vm_name), CC_KV("tag", record->tag));
     /* A node may have added some after the set was gone. Their time starts now. */
     if (rc == 0 && cc_text_equal(record->tag, CC_TAG_LATEST))
         rc = op_retention_record_kept(&collector->policy, collector->kube, collector->registry, record->set,
@@ -97,7 +100,7 @@ CC_YIELDS static int expire_if_unused(struct collection *collection, const json_
     struct op_retention_record record;
     int rc = cc_mono_diff_ms(cc_now_mono(), collection->sets_listed) > SETS_FRESH_MS ? list_sets(collection, err) : 0;
 
-    if (rc != 0 || !op_retention_record_read(item, &record) || op_uses_need(collection->uses, &record))
+    if (rc != 0 || !op_retention_record_read(item, &record) || !is_due(collection, &record))
         return rc;
     rc = expire(collection->collector, &record, err);
     if (rc == 0 || rc == CC_CANCELED)
@@ -121,14 +124,16 @@ int op_collect(const struct op_collector *collector, struct cc_err *err) {
 }
 
 int op_collector_run(const struct op_collector *collector, struct cc_err *err) {
-    int64_t interval_s =
-        collector->policy.seconds < OP_COLLECT_INTERVAL_S ? collector->policy.seconds : OP_COLLECT_INTERVAL_S;
+    const int64_t retentions_s[] = {collector->policy.seconds, collector->discard_retention_s};
+    int64_t interval_s = OP_COLLECT_INTERVAL_S;
     int rc = 0;
 
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(retentions_s); i++)
+        interval_s = retentions_s[i] > 0 && retentions_s[i] < interval_s ? retentions_s[i] : interval_s;
     while (rc == 0) {
         struct cc_err failure = {0};
         if (op_collect(collector, &failure) != 0 && failure.code != CC_CANCELED)
-            cc_log_warn("cannot collect expired :latest tags", CC_KV("error", failure.msg));
+            cc_log_warn("cannot collect expired tags", CC_KV("error", failure.msg));
         rc = cc_sleep_ms(interval_s * 1000, err);
     }
     return rc;

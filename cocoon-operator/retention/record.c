@@ -21,18 +21,23 @@ static bool is_saved_by(const struct op_stored *stored, const char *set, const c
                                          op_stored_annotation(stored, CC_ANNOTATION_OWNER_SET)));
 }
 
-static bool is_on(const struct op_retention_policy *policy) {
-    return policy->seconds != 0 && !cc_text_is_empty(policy->cluster_id);
+static bool is_on(const struct op_retention_policy *policy, int32_t ttl_s) {
+    return (ttl_s != 0 || policy->seconds != 0) && !cc_text_is_empty(policy->namespace) &&
+           !cc_text_is_empty(policy->cluster_id);
+}
+
+bool op_is_refusal(int rc, const struct cc_err *err) {
+    return rc == CC_INVALID || rc == CC_NOT_FOUND || (rc != 0 && err->status == 403);
 }
 
 int op_retention_record(const struct op_retention_policy *policy, const struct cc_kube *kube,
                         const struct cc_registry *registry, const char *set, const char *vm_name, const char *tag,
-                        struct cc_err *err) {
+                        int32_t ttl_s, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    char now[CC_RFC3339_BYTES];
+    char time[CC_RFC3339_BYTES];
 
-    if (!is_on(policy))
+    if (!is_on(policy, ttl_s))
         return 0;
     int rc = op_stored_read(registry, vm_name, tag, &stored, err);
     if (rc != 0 || !is_saved_by(&stored, set, policy->cluster_id, &arena))
@@ -40,15 +45,15 @@ int op_retention_record(const struct op_retention_policy *policy, const struct c
 
     const char *name = cc_arena_printf(&arena, "%s-%.32s", tag, stored.digest + strlen("sha256:"));
     json_t *data = json_pack("{s:s,s:s,s:s,s:s,s:s}", "set", set, "vmName", vm_name, "tag", tag, "digest",
-                             stored.digest, "deleted", cc_rfc3339_micros(cc_now_wall(), now));
+                             stored.digest, ttl_s ? "expires" : "deleted",
+                             cc_rfc3339_micros((struct cc_wall){cc_now_wall().ns + (ttl_s * CC_NS_PER_S)}, time));
     json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
         "{s:s,s:s,s:{s:s,s:{s:s}},s:o}", "apiVersion", "v1", "kind", "ConfigMap", "metadata", "name", name, "labels",
         OP_KEY_RETAINED, op_stored_annotation(&stored, CC_ANNOTATION_OWNER_NAMESPACE), "data", data);
     rc = cc_kube_create(kube, &(struct cc_kube_ref){&op_retention_record_resource, policy->namespace, name, NULL},
                         object, NULL, err);
-    if (rc == CC_DENIED || rc == CC_NOT_FOUND) {
-        cc_log_warn("a tag of a deleted set will not expire", CC_KV("vm", vm_name), CC_KV("tag", tag),
-                    CC_KV("error", err->msg));
+    if (op_is_refusal(rc, err)) {
+        cc_log_warn("a tag will not expire", CC_KV("vm", vm_name), CC_KV("tag", tag), CC_KV("error", err->msg));
         cc_err_wrap(err, "tag %s:%s will not expire", vm_name, tag);
         op_failure_warn(policy->events, &op_retention_record_resource,
                         &(struct cc_object_meta){.namespace = policy->namespace, .name = name, .uid = ""}, err);
@@ -62,13 +67,13 @@ int op_retention_record_kept(const struct op_retention_policy *policy, const str
                              struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist tags = {0};
-    int rc = is_on(policy) ? registry->ops->list_tags(registry->ctx, vm_name, &arena, &tags, err) : 0;
+    int rc = is_on(policy, 0) ? registry->ops->list_tags(registry->ctx, vm_name, &arena, &tags, err) : 0;
 
     if (rc != 0 && rc != CC_CANCELED && !cc_code_is_transient(rc))
         return 0;
     for (size_t i = 0; rc == 0 && i < tags.count; i++)
         if (cc_is_kept_tag(tags.items[i]))
-            rc = op_retention_record(policy, kube, registry, set, vm_name, tags.items[i], err);
+            rc = op_retention_record(policy, kube, registry, set, vm_name, tags.items[i], 0, err);
     return rc;
 }
 
@@ -83,5 +88,6 @@ bool op_retention_record_read(const json_t *json, struct op_retention_record *re
                                         .digest = cc_json_text(data, "digest")};
     return ret->name && ret->set && ret->vm_name && cc_repository_is_valid(ret->vm_name) && ret->digest &&
            cc_digest_is_valid(ret->digest) && (cc_text_equal(ret->tag, CC_TAG_LATEST) || cc_is_kept_tag(ret->tag)) &&
-           cc_rfc3339_parse(cc_text_or(cc_json_text(data, "deleted"), ""), &ret->deleted);
+           (cc_rfc3339_parse(cc_text_or(cc_json_text(data, "expires"), ""), &ret->expires) ||
+            cc_rfc3339_parse(cc_text_or(cc_json_text(data, "deleted"), ""), &ret->deleted));
 }

@@ -7,16 +7,16 @@
 #include "base/text.h"
 #include "meta/keys.h"
 
-#define NAME_BYTES_MAX 255 /* of a repository */
+#define REFERENCE_BYTES_MAX 1024 /* more than a host, a repository, a tag and a digest can have */
 
-/* Whatever its registry and tag: in doubt the snapshot is needed. */
+/* Whatever its registry: in doubt the snapshot is needed. Adds the repository, that with the tag, and the digest. */
 static void add_repository(json_t *uses, const char *reference) {
-    if (!reference)
+    if (!reference || strlen(reference) > REFERENCE_BYTES_MAX)
         return;
-    const char *slash = strrchr(reference, '/'), *start = slash ? slash + 1 : reference;
-    char *name cc_cleanup(cc_free_p) = cc_xstrndup(start, strcspn(start, ":@"));
-    if (strlen(name) <= NAME_BYTES_MAX)
-        json_object_set_nocheck(uses, name, json_true());
+    const char *slash = strrchr(reference, '/'), *start = slash ? slash + 1 : reference, *at = strchr(start, '@');
+    json_object_setn_nocheck(uses, start, strcspn(start, ":@"), json_true());
+    json_object_setn_nocheck(uses, start, strcspn(start, "@"), json_true());
+    json_object_set_nocheck(uses, at ? at + 1 : start, json_true());
 }
 
 static void add_images(json_t *uses, const json_t *items) {
@@ -53,5 +53,8 @@ int op_uses_add(json_t *uses, const struct cc_kube *kube, const struct cc_kube_r
 }
 
 bool op_uses_need(const json_t *uses, const struct op_retention_record *record) {
-    return json_object_get(uses, record->set) || json_object_get(uses, record->vm_name);
+    char *image cc_cleanup(cc_free_p) = cc_xasprintf("%s:%s", record->vm_name, record->tag);
+    return cc_wall_is_set(record->deleted)
+               ? json_object_get(uses, record->set) || json_object_get(uses, record->vm_name)
+               : json_object_get(uses, image) || json_object_get(uses, record->digest);
 }

@@ -7,22 +7,19 @@
 #include "base/text.h"
 #include "kube/patch.h"
 #include "meta/discarded.h"
+#include "meta/kept.h"
 #include "meta/keys.h"
 #include "store/collect.h"
-
-static int64_t left_ms(struct cc_wall since, int64_t duration_ms) {
-    return duration_ms - (cc_now_wall().ns / CC_NS_PER_MS - since.ns / CC_NS_PER_MS);
-}
+#include "store/copies.h"
 
 int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
-    const struct cc_cocoonsnapshot *snapshot = reconcile->snapshot;
-    struct cc_wall since =
-        cc_wall_is_set(snapshot->status.finished) ? snapshot->status.finished : snapshot->status.local.time;
-    if (snapshot->ttl_seconds < 0 || !cc_wall_is_set(since))
-        return 0;
-    int64_t wait_ms = left_ms(since, snapshot->ttl_seconds * 1000);
-    if (wait_ms <= 0)
+    const struct cc_kept kept = cc_kept_of_snapshot(reconcile->snapshot);
+    const struct cc_wall now = cc_now_wall();
+    if (cc_kept_may_go(&kept, (struct cc_kept_event){.now = now}))
         return op_snapshot_discard(reconcile, err);
+    if (!cc_wall_is_set(kept.expiry))
+        return 0;
+    int64_t wait_ms = ((kept.expiry.ns - now.ns - 1) / CC_NS_PER_MS) + 1;
     if (reconcile->requeue_after_ms == 0 || wait_ms < reconcile->requeue_after_ms)
         reconcile->requeue_after_ms = wait_ms;
     return 0;
@@ -47,20 +44,19 @@ int op_snapshot_discard(struct op_snapshot_reconcile *reconcile, struct cc_err *
     return cc_kube_delete(reconcile->options->kube, &ref, &options, err);
 }
 
-/* A member with both a VM and a source is the copy of a guest that its node has saved. The digest proves that the tag
- * is that guest's. */
+/* A member with both a pod and a source may be the copy of a guest that was removed while it ran. The digest proves
+ * that the tag is that guest's. */
 CC_YIELDS static int drop_source(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                                  struct cc_err *err) {
     const struct cc_registry *registry = reconcile->options->registry;
     const char *tag = cc_discarded_tag(member->pod_uid, &reconcile->arena);
-    char digest[CC_DIGEST_BYTES] = "";
-    bool is_present = false;
-    int rc = *member->vm_id && *member->source_digest
-                 ? registry->ops->has_manifest(registry->ctx, member->vm_name, tag, &is_present, digest, NULL, err)
-                 : 0;
-    return rc == 0 && is_present && cc_text_equal(digest, member->source_digest)
-               ? op_collect_template(registry, member->vm_name, tag, &is_present, NULL, err)
-               : rc;
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    /* A HEAD would not do, since some registries send no digest. */
+    int rc =
+        *member->pod_uid && *member->source_digest ? op_stored_read(registry, member->vm_name, tag, &stored, err) : 0;
+    if (rc != 0 || !stored.manifest || !cc_text_equal(stored.digest, member->source_digest))
+        return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+    return op_collect_template(registry, member->vm_name, tag, &(bool){0}, NULL, err);
 }
 
 CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
@@ -71,7 +67,7 @@ CC_YIELDS static int drop_tag(struct op_snapshot_reconcile *reconcile, const str
     int rc = op_collect_template(registry, member->vm_name, reconcile->status.tag, &is_present, &deletion, err);
     if (deletion.storage_kept)
         op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotStorageNotFreed", deletion.message);
-    return rc != 0 ? rc : drop_source(reconcile, member, err);
+    return rc;
 }
 
 int op_snapshot_delete(struct op_snapshot_reconcile *reconcile, struct cc_err *err) {
@@ -83,6 +79,13 @@ int op_snapshot_delete(struct op_snapshot_reconcile *reconcile, struct cc_err *e
         rc = op_snapshot_write(reconcile, err);
     for (size_t i = 0; i < status->member_count && rc == 0 && reconcile->options->registry; i++)
         rc = drop_tag(reconcile, &status->members[i], err);
+    /* The status lacks that member until the copy begins. */
+    const struct cc_snapshot_member *source = reconcile->first->planned_count > 0 ? reconcile->first->planned
+                                              : status->member_count > 0          ? status->members
+                                                                                  : NULL;
+    if (rc == 0 && source && reconcile->options->registry &&
+        op_snapshot_check_member(reconcile, source, NULL, &(struct cc_err){0}) == 0)
+        rc = drop_source(reconcile, source, err);
     if (!op_snapshot_is_quiet(reconcile))
         reconcile->requeue_after_ms = OP_SNAPSHOT_POLL_MS;
     if (rc != 0 || reconcile->requeue_after_ms > 0)

@@ -4,9 +4,9 @@
 
 #include "api/enums.h"
 #include "api/node.h"
-#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/checkpoint.h"
 #include "guest/guests.h"
 #include "meta/keys.h"
 #include "meta/lost_vms.h"
@@ -76,17 +76,8 @@ CC_YIELDS static int create(struct handover *work, struct cc_err *err) {
     member.os = cc_enum_default(CC_ENUM_OS, work->vm.os);
     member.backend = cc_enum_default(CC_ENUM_BACKEND, work->vm.backend);
     member.snapshot_class = work->vm.snapshot_class;
-    json_t *members cc_cleanup(cc_json_decref_p) = cc_snapshot_members_encode(&member, 1);
-    char *text cc_cleanup(cc_free_p) = cc_json_dump(members);
-    json_t *object cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:s, s:s, s:{s:s, s:{s:s, s:s}, s:{s:s}, s:[s]}, s:{s:{s:s, s:s}}}", "apiVersion",
-                  ref.resource->api_version, "kind", ref.resource->kind, "metadata", "name", work->name, "labels",
-                  CC_KEY_SET_NAME, work->vm.set, CC_KEY_SNAPSHOT_KIND, CC_KIND_LOST, "annotations",
-                  CC_KEY_SNAPSHOT_MEMBERS, text, "finalizers", CC_FINALIZER_SNAPSHOT, "spec", "source", "kind",
-                  work->set ? "CocoonSet" : "Pod", "name", work->set ? work->vm.set : work->vm.pod);
-
-    if (ttl_s(work) > 0)
-        cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", ttl_s(work));
+    const struct op_snapshot_plan plan = {work->name, CC_KIND_LOST, &member, 1, .ttl_s = (int32_t)ttl_s(work)};
+    json_t *object cc_cleanup(cc_json_decref_p) = op_snapshot_plan_encode(&plan, work->vm.set, work->set != NULL);
     int rc = cc_kube_create(work->options->kube, &ref, object, NULL, err);
 
     return rc == CC_EXISTS ? 0 : rc;

@@ -10,6 +10,7 @@
 
 /* `previous`, `previous-<16 hex digits>` or `discarded-<10 hex digits>`. */
 bool cc_is_kept_tag(const char *tag);
+const char *cc_previous_tag(const char *digest, struct cc_arena *arena); /* `previous-<its start>` */
 
 /* Also tags that manifest `previous-<start of its digest>`, which no write of another one can displace, and reads it
  * back. Idempotent. *ret_tag is in the arena; NULL if the reference is absent or a tombstone, or if the registry

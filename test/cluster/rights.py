@@ -9,8 +9,7 @@ NAMESPACE = "cocoon-daemons"
 DAEMONS = ("cocoon-operator", "vk-cocoon")
 TEMPLATES = ("operator-rbac", "node-rbac", "node-environment-rbac", "egress-ca", "retention-rbac", "host-guard",
              "activator-rbac")
-VALUES = (f"registry.url=registry.example,node.namespace={NAMESPACE},node.environmentNamespaces={{{NAMESPACE}}},"
-          "operator.latestRetention=1h")
+VALUES = f"registry.url=registry.example,node.namespace={NAMESPACE},node.environmentNamespaces={{{NAMESPACE}}}"
 
 
 def manifests(repo):

@@ -33,7 +33,7 @@ class Cluster(TenantCluster):
     has_policies = False
 
     def start_daemons(self):
-        self.apply(render(["retention-rbac"], "operator.latestRetention=1s"))
+        self.apply(render(["retention-rbac"]))
         self.env.update(LATEST_RETENTION="1s", RETENTION_NAMESPACE=SYSTEM)
         self.front = Front(self, "127.0.0.1")
         self.front.registry = SlowRegistry(self.front)

@@ -586,6 +586,7 @@ CC_YIELDS static void damaged_base(struct sim_world *world) {
     expect(world, has_discarded_tag(world), "the damaged base is kept");
     sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
+    expect(world, !has_discarded_tag(world), "the damaged base goes with its set");
 }
 
 CC_YIELDS static int garble_blobs(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,

@@ -94,8 +94,8 @@ spec:
         {{- end }}
         {{- with $o.latestRetention }}
         - {name: LATEST_RETENTION, value: {{ . | quote }}}
-        - {name: RETENTION_NAMESPACE, value: {{ $.Release.Namespace | quote }}}
         {{- end }}
+        - {name: RETENTION_NAMESPACE, value: {{ .Release.Namespace | quote }}}
         {{- with .Values.clusterId }}
         - {name: CLUSTER_ID, value: {{ . | quote }}}
         {{- end }}

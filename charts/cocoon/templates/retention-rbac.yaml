@@ -1,5 +1,4 @@
-{{- if .Values.operator.latestRetention }}
-# The operator records each :latest that is to expire in a ConfigMap.
+# The operator records each tag that is to expire in a ConfigMap.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -20,4 +19,3 @@ metadata:
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: cocoon-operator-retention}
 subjects:
 - {kind: ServiceAccount, name: cocoon-operator, namespace: {{ .Release.Namespace }}}
-{{- end }}

@@ -5,24 +5,35 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/snapshots.h"
+#include "guest/sizes.h"
 #include "meta/discarded.h"
 #include "meta/keys.h"
 #include "meta/pod_metadata.h"
 #include "meta/program.h"
 #include "oci/encryption.h"
 
+static const struct cc_vm_options *options_of(struct op_pass *pass, const char *pod_name) {
+    for (size_t i = 0; i < pass->set->toolbox_count; i++)
+        if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), pass->set->toolboxes[i].name, &pass->arena),
+                          pod_name))
+            return &pass->set->toolboxes[i].vm;
+    return &pass->set->agent.vm;
+}
+
+bool op_advice_fits_size(struct op_pass *pass, const char *pod_name, const char *size) {
+    struct op_sizes present = op_sizes_parse(size, &pass->arena);
+
+    return !present.storage || !op_sizes_differ(op_sizes_of_options(options_of(pass, pod_name)), present);
+}
+
 /* A rollback hibernates the whole set, and keeps the pod that the spec gives the slot. */
 static bool can_roll_back(struct op_pass *pass, const struct cc_snapshot_member *member, struct cc_guest_size size) {
     const struct cc_cocoonset *set = pass->set;
-    const struct cc_vm_options *vm = &set->agent.vm;
-    bool can_hibernate = cc_os_can_hibernate(vm->os);
+    const struct cc_vm_options *vm = options_of(pass, member->pod_name);
+    bool can_hibernate = cc_os_can_hibernate(set->agent.vm.os);
 
-    for (size_t i = 0; i < set->toolbox_count; i++) {
-        const struct cc_toolbox_spec *toolbox = &set->toolboxes[i];
-        can_hibernate &= cc_toolbox_is_static(toolbox) || cc_os_can_hibernate(toolbox->vm.os);
-        if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), toolbox->name, &pass->arena), member->pod_name))
-            vm = &toolbox->vm;
-    }
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        can_hibernate &= cc_toolbox_is_static(&set->toolboxes[i]) || cc_os_can_hibernate(set->toolboxes[i].vm.os);
     struct cc_snapshot_member wanted = op_member_of_slot(set, member->pod_name, "");
     bool is_same_kind = cc_image_matches(member->image, wanted.image) && cc_text_equal(member->os, wanted.os) &&
                         cc_text_equal(member->backend, wanted.backend) &&

@@ -8,6 +8,9 @@
 #include "meta/guest_size.h"
 #include "store/copies.h"
 
+/* The spec gives that pod this size, which is as in status.guests. No host may be able to take one that it never had.
+ */
+bool op_advice_fits_size(struct op_pass *pass, const char *pod_name, const char *size);
 /* For the guest that is that member of the CocoonSnapshot: a rollback if the set's spec still fits the guest, and else
  * a fork. size is the guest's; NULL = a pod of the set cannot be relied on to hold it. */
 const char *op_advice_for_snapshot(struct op_pass *pass, const char *snapshot_name,

@@ -1,14 +1,13 @@
 #include "cocoonset/memory/deleted_set.h"
 
 #include "base/text.h"
-#include "cocoonset/memory/undo.h"
+#include "cocoonset/memory/keep.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
 #include "meta/vm_spec.h"
+#include "obs/log.h"
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
-#include "store/collect.h"
-#include "store/copies.h"
 
 /* The set that saved a `:latest`. UNKNOWN is also for a tag that is absent, malformed or without an owner. */
 enum saver { SAVER_UNKNOWN, SAVER_THIS_SET, SAVER_EARLIER_SET, SAVER_STRANGER };
@@ -37,14 +36,18 @@ CC_YIELDS static int read_latest(struct op_pass *pass, const char *vm_name, cons
     return 0;
 }
 
-int op_may_drop_latest(struct op_pass *pass, const char *vm_name, bool *ret, struct cc_err *err) {
+int op_drop_own_latest(struct op_pass *pass, struct op_collection *of, struct cc_err *err) {
     struct latest latest = {0};
-    int rc = cc_registry_has_tag(op_pass_registry(pass), vm_name, CC_TAG_LATEST, ret, err);
+    bool is_present = false;
+    int rc = cc_registry_has_tag(of->registry, of->vm_name, CC_TAG_LATEST, &is_present, err);
 
-    if (rc == 0 && *ret)
-        rc = read_latest(pass, vm_name, CC_TAG_LATEST, &latest, err);
-    *ret = *ret && rc == 0 && latest.saver != SAVER_EARLIER_SET;
-    return rc;
+    if (rc == 0 && is_present)
+        rc = read_latest(pass, of->vm_name, CC_TAG_LATEST, &latest, err);
+    if (rc == 0 && is_present && latest.saver != SAVER_EARLIER_SET)
+        rc = op_collect_own_tag(of, CC_TAG_LATEST, err);
+    if (rc != 0)
+        cc_log_warn("latest tag not dropped", CC_KV("vm", of->vm_name), CC_KV("error", err->msg));
+    return rc == CC_CANCELED ? rc : 0;
 }
 
 /* Borrowed from pass->snapshots; NULL if no snapshot was asked to copy that manifest. */
@@ -103,81 +106,39 @@ CC_YIELDS static int find_tags(struct op_pass *pass, enum saver saver, struct ta
     return rc;
 }
 
-/* Leaves the refusal in *err and returns 0 if a quota, a policy or the namespace's deletion refuses the snapshot. */
-CC_YIELDS static int create(struct op_pass *pass, struct tags tags, enum saver saver, bool *ret_is_refused,
-                            struct cc_err *err) {
-    struct op_snapshot_plan plan = {.kind = CC_KIND_DELETED,
-                                    .members = tags.members,
-                                    .count = tags.count,
-                                    .ttl_s = pass->controller->options.discard_retention_s,
-                                    .is_of_earlier_set = saver == SAVER_EARLIER_SET};
-    bool exists = false;
-
-    plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
-    /* A user's snapshot with that name would be waited for in vain. */
-    const struct cc_cocoonsnapshot *taken cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
-
-    *ret_is_refused = taken && !op_snapshot_is_kind(taken, CC_KIND_DELETED);
-    int rc = *ret_is_refused ? cc_err_set(err, CC_INVALID, "the name %s is taken", plan.name)
-                             : op_snapshots_create(pass, &plan, err);
-
-    if (*ret_is_refused || rc == 0 || (err->status != 403 && rc != CC_INVALID && rc != CC_NOT_FOUND))
-        return *ret_is_refused ? 0 : rc;
-    /* A full quota also refuses a second create of the snapshot that has filled it. */
-    rc = op_snapshots_exists(pass, plan.name, &exists, err);
-    *ret_is_refused = !exists;
-    return rc;
-}
-
 static void wait_for_copy(struct op_pass *pass, bool *ret_is_done) {
     *ret_is_done = false;
     op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
 }
 
-CC_YIELDS static int keep_under_tag(struct op_pass *pass, const struct cc_snapshot_member *member, struct cc_err *err) {
-    const char *tag = NULL;
-    int rc = cc_snapshot_keep(op_pass_registry(pass), member->vm_name, member->source_digest, &pass->arena, &tag, err);
-
-    if (rc == 0 && tag)
-        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
-                      "the :latest of an earlier set gets no CocoonSnapshot, and is kept as %s:%s; " CC_KEPT_TAG_ADVICE,
-                      member->vm_name, tag);
-    return rc;
-}
-
 CC_YIELDS static int copy_earlier(struct op_pass *pass, struct tags tags, bool *ret_is_done, struct cc_err *err) {
     struct cc_wall until = pass->set->base.meta.deletion;
     struct tags uncopied = {CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, tags.count + 1), 0};
-    bool is_refused = false;
+    struct op_kept kept = {.state = OP_KEPT};
     int rc = 0;
 
     until.ns += pass->controller->options.discard_retention_s * CC_NS_PER_S;
     for (size_t i = 0; i < tags.count && rc == 0; i++) {
         const struct cc_cocoonsnapshot *copy = find_copy(pass, tags.members[i].source_digest);
 
-        if (!copy)
-            uncopied.members[uncopied.count++] = tags.members[i];
-        else if (!cc_cocoonsnapshot_is_finished(copy) || cc_object_is_deleting(&copy->base.meta))
+        if (copy && (!cc_cocoonsnapshot_is_finished(copy) || cc_object_is_deleting(&copy->base.meta)))
             wait_for_copy(pass, ret_is_done);
-        else if (!cc_cocoonsnapshot_is_ready(copy))
-            rc = keep_under_tag(pass, &tags.members[i], err);
+        else if (!copy || !cc_cocoonsnapshot_is_ready(copy))
+            uncopied.members[uncopied.count++] = tags.members[i];
         else if ((rc = op_snapshots_keep_until(pass, copy, until, err)) == 0)
             op_snapshots_list(pass); /* the next member may be in the same snapshot */
     }
     if (rc == 0 && uncopied.count > 0)
-        rc = create(pass, uncopied, SAVER_EARLIER_SET, &is_refused, err);
-    if (uncopied.count > 0 && !is_refused)
+        rc = op_keep(pass, (struct op_keep){OP_KEEP_EARLIER, uncopied.members, .count = uncopied.count}, &kept, err);
+    if (kept.state == OP_KEPT_PENDING)
         wait_for_copy(pass, ret_is_done);
-    for (size_t i = 0; is_refused && i < uncopied.count && rc == 0; i++)
-        rc = keep_under_tag(pass, &uncopied.members[i], err);
     return rc;
 }
 
 /* Once that member has its copy. A tag that the registry refuses to delete costs only storage. */
 CC_YIELDS static int drop_tag_of_node(struct op_pass *pass, const struct cc_snapshot_member *member,
                                       struct cc_err *err) {
-    struct op_collection of = {
-        .registry = op_pass_registry(pass), .user = op_pass_owner(pass), .vm_name = member->vm_name};
+    struct op_collection of = op_garbage_of(pass, member->vm_name);
     struct latest kept;
     int rc = read_latest(pass, member->vm_name, tag_of_node(pass), &kept, err);
 
@@ -202,23 +163,20 @@ int op_keep_earlier_latest(struct op_pass *pass, bool *ret_is_done, struct cc_er
 
 int op_keep_own_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err) {
     struct tags tags = {0};
-    bool is_refused = false;
+    struct op_kept kept;
     int rc = pass->controller->options.discard_retention_s > 0 ? find_tags(pass, SAVER_THIS_SET, &tags, err) : 0;
 
     *ret_is_done = true;
     if (rc != 0 || tags.count == 0)
         return rc;
-    const struct cc_cocoonsnapshot *copy = find_copy(pass, tags.members[0].source_digest);
-
-    if (copy && (!cc_text_is_empty(copy->status.phase) || cc_object_is_deleting(&copy->base.meta)))
-        return 0;
-    rc = copy ? 0 : create(pass, tags, SAVER_THIS_SET, &is_refused, err);
+    rc = op_keep(pass, (struct op_keep){OP_KEEP_DELETED, tags.members, .count = tags.count}, &kept, err);
     if (rc != 0)
         return cc_err_wrap(err, "create the CocoonSnapshot of :latest");
-    if (is_refused)
+    if (kept.state == OP_KEPT_REFUSED)
         op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
-                      "the guests are kept as :latest, without a CocoonSnapshot: %s", err->msg);
-    else
+                      "the guests are kept as :latest, without a CocoonSnapshot: %s", kept.cause);
+    else if (!kept.snapshot ||
+             (cc_text_is_empty(kept.snapshot->status.phase) && !cc_object_is_deleting(&kept.snapshot->base.meta)))
         wait_for_copy(pass, ret_is_done);
     return 0;
 }

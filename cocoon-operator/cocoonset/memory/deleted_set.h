@@ -5,7 +5,7 @@
 #ifndef OP_COCOONSET_MEMORY_DELETED_SET_H
 #define OP_COCOONSET_MEMORY_DELETED_SET_H
 
-#include "cocoonset/pass/pass.h"
+#include "cocoonset/memory/garbage.h"
 
 /* Before the deletion overwrites any `:latest`: keeps those that an earlier set of this name has left, counted from
  * this deletion. If the CocoonSnapshot is refused or fails, each gets a kept tag. One that a node has
@@ -14,7 +14,7 @@ CC_YIELDS CC_MUST_USE int op_keep_earlier_latest(struct op_pass *pass, bool *ret
 /* When the set's own `:latest` tags are final. It is done once the snapshot has recorded the set's spec. A refusal
  * costs only the CocoonSnapshot, since the tags stay. */
 CC_YIELDS CC_MUST_USE int op_keep_own_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *err);
-/* *ret: the VM has a `:latest` that this set may delete, because no earlier set has left it. */
-CC_YIELDS CC_MUST_USE int op_may_drop_latest(struct op_pass *pass, const char *vm_name, bool *ret, struct cc_err *err);
+/* Deletes the VM's `:latest`, unless an earlier set has left it. A failure is only logged. */
+CC_YIELDS CC_MUST_USE int op_drop_own_latest(struct op_pass *pass, struct op_collection *of, struct cc_err *err);
 
 #endif

@@ -1,36 +1,23 @@
 #include "cocoonset/memory/discards.h"
 
-#include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/advice.h"
-#include "cocoonset/memory/last_copies.h"
-#include "cocoonset/memory/undo.h"
-#include "cocoonset/pass/snapshots.h"
+#include "cocoonset/memory/keep.h"
+#include "cocoonset/memory/saved_bases.h"
 #include "cocoonset/pass/status_writes.h"
-#include "guest/kept_spec.h"
 #include "guest/saved_states.h"
-#include "guest/sizes.h"
 #include "meta/discarded.h"
 #include "meta/pending_save.h"
 #include "meta/pod_origin.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
+#include "oci/kept_tags.h"
+#include "oci/reference.h"
 #include "store/collect.h"
-#include "store/copies.h"
 
-/* A node's tag. Strings are valid until the reconcile ends. */
-struct saved {
-    const char *tag, *snapshot_name;
-    struct cc_snapshot_member member;
-    struct cc_guest_size size;
-};
-
-CC_YIELDS static int drop_tag(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
-    struct op_collection of = {.registry = op_pass_registry(pass), .user = op_pass_owner(pass), .vm_name = vm_name};
-    return op_collect_own_tag(&of, tag, err);
-}
-
-/* --- one guest ---------------------------------------------------------------------------------------------------- */
+/* Event CopyKept (Warning, CocoonSet): A guest that `snapshotPolicy` keeps was not saved at its set's deletion, so its
+ * last copy has got a kept tag. */
+#define EVENT_COPY_KEPT "CopyKept"
 
 /* An encrypted snapshot has only a hash of its image, which the pod's last version or the spec may resolve. */
 static const char *image_of(struct op_pass *pass, const struct op_stored *stored, const char *of_spec) {
@@ -47,15 +34,13 @@ static const char *annotation_or(struct op_pass *pass, const struct op_stored *s
     return cc_arena_strdup(&pass->arena, cc_text_or(op_stored_annotation(stored, key), fallback));
 }
 
-static void describe(struct op_pass *pass, const struct op_stored *stored, struct saved *saved) {
-    struct cc_snapshot_member *member = &saved->member;
+static void describe(struct op_pass *pass, const struct op_stored *stored, struct cc_snapshot_member *member) {
     member->source_digest = cc_arena_strdup(&pass->arena, stored->digest);
     member->image = cc_arena_strdup(&pass->arena, image_of(pass, stored, member->image));
     member->vm_id = annotation_or(pass, stored, CC_ANNOTATION_VM_ID, "");
     member->os = annotation_or(pass, stored, CC_ANNOTATION_POD_OS, member->os);
     member->backend = annotation_or(pass, stored, CC_ANNOTATION_POD_BACKEND, member->backend);
     member->snapshot_class = annotation_or(pass, stored, CC_ANNOTATION_POD_CLASS, "");
-    saved->size = cc_guest_size_parse(op_stored_annotation(stored, CC_ANNOTATION_GUEST_SIZE));
 }
 
 /* Only a copy that the operator has made names the set that discarded it. */
@@ -66,61 +51,6 @@ static const char *describe_age(struct op_pass *pass, const struct op_stored *st
                                  cc_text_or(op_stored_annotation(stored, CC_ANNOTATION_SAVED), "an unknown time"));
 }
 
-static void note(struct op_pass *pass, const struct saved *saved, const char *advice) {
-    cc_strmap_set(&pass->discard_notes, &pass->arena, saved->member.pod_name,
-                  cc_arena_printf(&pass->arena, ". The guest was kept: %s", advice));
-}
-
-/* A rollback gives the guest a pod of the spec's size. If that size was never applied, perhaps no host can take it. */
-static bool has_unapplied_size(struct op_pass *pass, const struct saved *saved) {
-    json_t *guest cc_cleanup(cc_json_decref_p) = op_snapshots_describe_guest(pass, &saved->member);
-    struct op_sizes present = op_sizes_parse(cc_json_text(guest, OP_KEY_KEPT_SIZE), &pass->arena);
-    const struct cc_cocoonset *set = pass->set;
-    const struct cc_vm_options *stated = &set->agent.vm;
-
-    for (size_t i = 0; i < set->toolbox_count; i++)
-        if (cc_text_equal(cc_toolbox_pod_name(op_pass_set_name(pass), set->toolboxes[i].name, &pass->arena),
-                          saved->member.pod_name))
-            stated = &set->toolboxes[i].vm;
-    return present.storage && op_sizes_differ(op_sizes_of_options(stated), present);
-}
-
-/* A quota or a policy that refuses the CocoonSnapshot may neither stop the new pod nor cost the guest. */
-CC_YIELDS static int create_snapshot(struct op_pass *pass, const struct saved *saved, const struct op_stored *stored,
-                                     struct cc_err *err) {
-    const struct op_snapshot_plan plan = {.name = saved->snapshot_name,
-                                          .kind = CC_KIND_DISCARDED,
-                                          .members = &saved->member,
-                                          .count = 1,
-                                          .ttl_s = pass->controller->options.discard_retention_s};
-    const struct cc_cocoonsnapshot *cached cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
-    const char *advice =
-        op_advice_for_snapshot(pass, plan.name, &saved->member, has_unapplied_size(pass, saved) ? NULL : &saved->size);
-    struct cc_err refusal = {0};
-    int rc = cached ? 0 : op_snapshots_create(pass, &plan, &refusal);
-    bool exists = rc == 0;
-
-    if (rc != 0 && refusal.status != 403 && rc != CC_INVALID) {
-        *err = refusal;
-        return rc;
-    }
-    /* A full quota also refuses a second create of the snapshot that has filled it. */
-    if (!exists && op_snapshots_exists(pass, plan.name, &exists, err) != 0)
-        return err->code;
-    advice = exists ? advice : op_advice_for_tag(pass, saved->member.pod_name, saved->tag, stored);
-    advice = cc_arena_printf(&pass->arena, "%s%s", describe_age(pass, stored), advice);
-    note(pass, saved, advice);
-    if (!exists)
-        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
-                      "the discarded guest of pod %s gets no CocoonSnapshot, and stays under a tag; %s. Cause: %s",
-                      saved->member.pod_name, advice, refusal.msg);
-    else if (!cached)
-        op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
-                      "the discarded guest of pod %s is kept for %d seconds as CocoonSnapshot %s; %s",
-                      saved->member.pod_name, (int)plan.ttl_s, plan.name, advice);
-    return 0;
-}
-
 /* Any other guest whose pod has gone may fail over. */
 static bool needs_last_copy(struct op_pass *pass, const struct cc_guest_status *guest) {
     return pass->controller->options.discard_retention_s > 0 &&
@@ -129,27 +59,35 @@ static bool needs_last_copy(struct op_pass *pass, const struct cc_guest_status *
 }
 
 CC_YIELDS static int hand_over(struct op_pass *pass, const struct cc_guest_status *guest, struct cc_err *err) {
-    const char *pod_uid = guest->pod_uid;
     const char *pod_name = cc_arena_strdup(&pass->arena, guest->pod_name), *vm_name = op_pass_vm_name(pass, pod_name);
-    struct saved saved = {.tag = cc_discarded_tag(pod_uid, &pass->arena),
-                          .member = op_member_of_slot(pass->set, pod_name, vm_name)};
+    const char *tag = cc_discarded_tag(guest->pod_uid, &pass->arena);
+    struct op_collection of = {.registry = op_pass_registry(pass), .user = op_pass_owner(pass), .vm_name = vm_name};
+    struct cc_snapshot_member member = op_member_of_slot(pass->set, pod_name, vm_name);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    struct cc_snapshot_owner user = op_pass_owner(pass);
+    struct op_kept kept;
 
-    saved.snapshot_name = cc_arena_printf(&pass->arena, "%s-%s", pod_name, saved.tag);
-    saved.member.pod_uid = cc_arena_strdup(&pass->arena, pod_uid);
-    int rc = op_stored_read(op_pass_registry(pass), vm_name, saved.tag, &stored, err);
-    if (rc == 0 && !stored.manifest && needs_last_copy(pass, guest))
-        rc = op_last_copy_keep_discarded(pass, guest, saved.tag, &stored, err);
-    if (rc != 0 || !stored.manifest || op_stored_refusal(&stored, &user, &pass->arena))
+    member.pod_uid = cc_arena_strdup(&pass->arena, guest->pod_uid);
+    int rc = op_stored_read(of.registry, vm_name, tag, &stored, err);
+    if (rc == 0 && !stored.manifest && needs_last_copy(pass, guest)) {
+        rc = op_newest_base_read(pass, guest, &stored, err);
+        rc = rc != 0 ? rc : op_keep_as_tag(pass, vm_name, tag, &stored, err);
+    }
+    if (rc != 0 || !stored.manifest || op_stored_refusal(&stored, &of.user, &pass->arena))
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     if (pass->controller->options.discard_retention_s == 0)
-        return drop_tag(pass, vm_name, saved.tag, err);
-    describe(pass, &stored, &saved);
-    return create_snapshot(pass, &saved, &stored, err);
+        return op_collect_own_tag(&of, tag, err);
+    describe(pass, &stored, &member);
+    struct cc_guest_size size = cc_guest_size_parse(op_stored_annotation(&stored, CC_ANNOTATION_GUEST_SIZE));
+    rc = op_keep(pass,
+                 (struct op_keep){OP_KEEP_REMOVED, &member, 1,
+                                  op_advice_fits_size(pass, pod_name, guest->size) ? &size : NULL,
+                                  describe_age(pass, &stored)},
+                 &kept, err);
+    if (rc == 0 && kept.state == OP_KEPT)
+        cc_strmap_set(&pass->discard_notes, &pass->arena, pod_name,
+                      cc_arena_printf(&pass->arena, ". The guest was kept: %s", kept.advice));
+    return rc;
 }
-
-/* --- the set ------------------------------------------------------------------------------------------------------ */
 
 static bool may_be_saved(struct op_pass *pass, const struct cc_guest_status *guest) {
     bool is_main = cc_text_equal(guest->pod_name, cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena));
@@ -208,48 +146,52 @@ const char *op_discards_note(const struct op_pass *pass, const char *pod_name) {
     return cc_strmap_text(&pass->discard_notes, pod_name);
 }
 
-/* --- its deletion ------------------------------------------------------------------------------------------------- */
+/* A :latest of the same pod is older only if it was made from the tag of that pod's last resume. */
+static bool is_saved_in(const struct op_stored *latest, const struct op_stored *base, const char *pod_uid) {
+    if (!latest->manifest)
+        return false;
+    struct cc_position saved = cc_position_of_manifest(&latest->manifest->annotations);
+    struct cc_position copied = cc_position_of_manifest(&base->manifest->annotations);
+    enum cc_order order = cc_position_compare(&saved, &copied);
 
-/* The tag is a node's or the operator's. One that names no set may be an earlier set's, and stays. */
-CC_YIELDS static int drop_if_of_set(struct op_pass *pass, const char *vm_name, const char *tag, struct cc_err *err) {
-    struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
-    if (rc != 0 || !stored.manifest)
-        return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
-    struct cc_position position = cc_position_of_manifest(&stored.manifest->annotations);
-    const char *uid = pass->set->base.meta.uid;
-    bool is_of_set = cc_text_equal(op_stored_annotation(&stored, CC_ANNOTATION_SET_UID), uid);
-    return (is_of_set && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena))) ||
-                   cc_text_equal(op_stored_annotation(&stored, OP_ANNOTATION_DISCARDED_BY), uid)
-               ? drop_tag(pass, vm_name, tag, err)
-               : 0;
+    return order == CC_ORDER_UNKNOWN ? cc_text_equal(saved.pod_uid, pod_uid)
+                                     : order != CC_ORDER_OLDER && (cc_text_equal(saved.pod_uid, pod_uid) ||
+                                                                   cc_text_equal(saved.pod_uid, copied.pod_uid));
 }
 
-/* Where tags cannot be listed, one that has no CocoonSnapshot stays. */
-CC_YIELDS static int drop_all(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
-    const struct cc_registry *registry = op_pass_registry(pass);
-    struct cc_strlist tags = {0};
-    int rc = registry->ops->list_tags(registry->ctx, vm_name, &pass->arena, &tags, err);
-    if (rc != 0)
-        return rc == CC_CANCELED || cc_code_is_transient(rc) ? rc : 0;
-    for (size_t i = 0; i < tags.count && rc == 0; i++)
-        if (cc_text_starts_with(tags.items[i], CC_KIND_DISCARDED "-"))
-            rc = drop_if_of_set(pass, vm_name, tags.items[i], err);
+/* A guest that its policy keeps may not have been saved, as on a dead host. Its base would go with the set. */
+CC_YIELDS static int keep_last_copy(struct op_pass *pass, const struct cc_guest_status *guest, struct cc_err *err) {
+    const char *vm_name = op_pass_vm_name(pass, guest->pod_name);
+    struct op_stored base cc_cleanup(op_stored_done) = {0};
+    struct op_stored latest cc_cleanup(op_stored_done) = {0};
+    int rc = op_newest_base_read(pass, guest, &base, err);
+
+    if (rc != 0 || !base.manifest)
+        return rc;
+    rc = op_stored_read(op_pass_registry(pass), vm_name, CC_TAG_LATEST, &latest, err);
+    if (rc != 0 ? !cc_snapshot_is_unusable(rc, err) : is_saved_in(&latest, &base, guest->pod_uid))
+        return rc;
+    const char *tag = cc_previous_tag(base.digest, &pass->arena);
+
+    rc = op_keep_as_tag(pass, vm_name, tag, &base, err);
+    if (base.manifest)
+        op_pass_event(
+            pass, CC_EVENT_WARNING, EVENT_COPY_KEPT,
+            "the guest of pod %s was not saved as :latest, so its last copy is kept as %s:%s; " CC_KEPT_TAG_ADVICE,
+            guest->pod_name, vm_name, tag);
     return rc;
 }
 
 int op_discards_end(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
     const struct cc_cocoonset_status *status = &pass->set->status;
     int rc = 0;
-    if (!cc_should_keep_latest(pass->set, vm_name))
-        return drop_all(pass, vm_name, err);
     for (size_t i = 0; i < status->guest_count && rc == 0; i++) {
         const struct cc_guest_status *guest = &status->guests[i];
         if (!may_be_saved(pass, guest) || !cc_text_equal(op_pass_vm_name(pass, guest->pod_name), vm_name))
             continue;
         rc = hand_over(pass, guest, err);
         if (rc == 0 && !*op_discards_note(pass, guest->pod_name))
-            rc = op_last_copy_keep_for_policy(pass, guest, err);
+            rc = keep_last_copy(pass, guest, err);
     }
     return rc;
 }

@@ -3,20 +3,17 @@
 #include "api/cocoonpool.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "cocoonset/memory/garbage.h"
 #include "cocoonset/pass/snapshots.h"
 #include "kube/cached_patch.h"
+#include "meta/discarded.h"
+#include "meta/kept.h"
 #include "meta/keys.h"
+#include "meta/pod_origin.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
-
-static bool is_expiring(const struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot) {
-    const struct cc_object_meta *meta = &snapshot->base.meta;
-
-    return (op_snapshot_is_kind(snapshot, CC_KIND_DISCARDED) || op_snapshot_is_kind(snapshot, CC_KIND_REPLACED)) &&
-           cc_text_equal(cc_strmap_text(&meta->annotations, CC_KEY_SET_UID), pass->set->base.meta.uid) &&
-           snapshot->ttl_seconds >= 0 && !cc_object_is_deleting(meta);
-}
+#include "store/copies.h"
 
 static bool is_carried_out(const struct cc_restore_status *status) {
     return cc_text_equal(status->phase, CC_RESTORE_COMPLETED) || cc_text_equal(status->phase, CC_RESTORE_SKIPPED);
@@ -26,6 +23,9 @@ static bool is_carried_out(const struct cc_restore_status *status) {
 static void add_needs(const struct cc_cocoonset *set, struct cc_arena *arena, struct cc_strlist *names) {
     const struct cc_restore_status *restored = &set->restore_status;
 
+    cc_strlist_add_unique(names, arena, cc_text_or(set->agent.image, ""));
+    for (size_t i = 0; i < set->toolbox_count; i++)
+        cc_strlist_add_unique(names, arena, cc_text_or(set->toolboxes[i].image, ""));
     if (!cc_text_is_empty(set->from_snapshot) && !is_carried_out(&set->origin_status))
         cc_strlist_add_unique(names, arena, set->from_snapshot);
     if (!cc_text_is_empty(set->restore.snapshot_name) &&
@@ -34,7 +34,7 @@ static void add_needs(const struct cc_cocoonset *set, struct cc_arena *arena, st
         cc_strlist_add_unique(names, arena, set->restore.snapshot_name);
 }
 
-/* The names of the snapshots from which a set or a pool of the namespace is going to start, in the arena. */
+/* The snapshots from which a set or a pool of the namespace is going to start, and the sets' images. In the arena. */
 CC_YIELDS static int find_needed(struct op_pass *pass, struct cc_strlist *ret, struct cc_err *err) {
     struct cc_object_list pools cc_cleanup(cc_object_list_done) = {0};
     struct cc_object_list sets cc_cleanup(cc_object_list_done) = {0};
@@ -51,24 +51,48 @@ CC_YIELDS static int find_needed(struct op_pass *pass, struct cc_strlist *ret, s
     return rc;
 }
 
-/* Deletes those that is_due selects, in the version that was read: the user may be removing the time to live. */
-CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *snapshots,
-                            bool (*is_due)(const struct op_pass *, const struct cc_cocoonsnapshot *),
-                            struct cc_err *err) {
+/* name: of a CocoonSnapshot, or "<vm>:<tag>". What is needed is looked up only if it matters. */
+CC_YIELDS static int may_go(struct op_pass *pass, struct cc_kept kept, enum cc_set_event event, const char *name,
+                            bool *ret, struct cc_err *err) {
+    const struct cc_kept_event of_set = {.set_uid = pass->set->base.meta.uid, .set = event};
     struct cc_strlist needed = {0};
-    bool knows_needed = false;
+    int rc = cc_kept_may_go(&kept, of_set) ? find_needed(pass, &needed, err) : 0;
+
+    kept.is_needed = cc_strlist_has(&needed, name);
+    *ret = rc == 0 && cc_kept_may_go(&kept, of_set);
+    return rc;
+}
+
+/* 0 unless it is this set's snapshot of a completed reboot, and is going to expire. */
+static int64_t reboot_number(const struct op_pass *pass, const struct cc_object *snapshot) {
+    const struct cc_kept kept = cc_kept_of_snapshot(cc_cocoonsnapshot_of(snapshot));
+    int64_t number = 0;
+
+    if (cc_text_equal(kept.owner, pass->set->base.meta.uid) && !kept.is_for_good &&
+        !cc_object_is_deleting(&snapshot->meta))
+        cc_ignore(cc_parse_int64(cc_strmap_text(&snapshot->meta.annotations, CC_KEY_REBOOT_NUMBER), 1, INT64_MAX - 1,
+                                 &number),
+                  "it stays 0");
+    return number;
+}
+
+/* Each is deleted in the version that was read: the user may be removing the time to live. */
+CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *snapshots, enum cc_set_event event,
+                            struct cc_err *err) {
     int rc = 0;
 
     for (size_t i = 0; i < snapshots->count && rc == 0; i++) {
         const struct cc_object_meta *meta = &snapshots->items[i]->meta;
         struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
         struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
+        struct cc_kept kept = cc_kept_of_snapshot(cc_cocoonsnapshot_of(snapshots->items[i]));
+        int64_t number = reboot_number(pass, snapshots->items[i]);
+        bool is_due = false;
 
-        if (!is_due(pass, cc_cocoonsnapshot_of(snapshots->items[i])))
-            continue;
-        rc = knows_needed ? 0 : find_needed(pass, &needed, err);
-        knows_needed = true;
-        if (rc == 0 && !cc_strlist_has(&needed, meta->name))
+        for (size_t k = 0; number > 0 && k < snapshots->count; k++)
+            kept.later_reboots += reboot_number(pass, snapshots->items[k]) > number;
+        rc = cc_object_is_deleting(meta) ? 0 : may_go(pass, kept, event, meta->name, &is_due, err);
+        if (is_due)
             rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
         rc = rc == CC_NOT_FOUND ? 0 : rc;
     }
@@ -91,27 +115,39 @@ int op_expire_with_set(struct op_pass *pass, struct cc_err *err) {
     int rc = op_list_live(pass->controller->options.kube, &selection, &snapshots, err);
 
     if (rc == 0)
-        rc = expire(pass, &snapshots, is_expiring, err);
+        rc = expire(pass, &snapshots, CC_SET_DELETED_UNSAVED, err);
     return rc == 0 ? 0 : cc_err_wrap(err, "delete the discarded and replaced snapshots");
 }
 
-/* --- reboots ------------------------------------------------------------------------------------------------------ */
+/* The tag is a node's or the operator's. One that names no set may be an earlier set's, and stays. */
+CC_YIELDS static int expire_tag(struct op_pass *pass, struct op_collection *of, const char *tag, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    bool is_due = false;
+    int rc = op_stored_read(of->registry, of->vm_name, tag, &stored, err);
 
-/* 0 unless it is an expiring snapshot of a completed reboot. */
-static int64_t reboot_number(const struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot) {
-    const char *text = cc_strmap_text(&snapshot->base.meta.annotations, CC_KEY_REBOOT_NUMBER);
-    int64_t number = 0;
+    if (rc != 0 || !stored.manifest)
+        return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+    const struct cc_position position = cc_position_of_manifest(&stored.manifest->annotations);
+    struct cc_kept kept = {op_stored_annotation(&stored, OP_ANNOTATION_DISCARDED_BY), .reason = CC_KIND_DISCARDED};
 
-    return is_expiring(pass, snapshot) && cc_parse_int64(text, 1, INT64_MAX - 1, &number) ? number : 0;
+    if (!*kept.owner && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena)))
+        kept.owner = op_stored_annotation(&stored, CC_ANNOTATION_SET_UID);
+    rc = may_go(pass, kept, CC_SET_DELETED_UNSAVED, cc_arena_printf(&pass->arena, "%s:%s", of->vm_name, tag), &is_due,
+                err);
+    return is_due ? op_collect_own_tag(of, tag, err) : rc;
 }
 
-static bool is_of_earlier_reboot(const struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot) {
-    int64_t number = reboot_number(pass, snapshot);
-    size_t later = 0;
+int op_expire_tags_with_set(struct op_pass *pass, const char *vm_name, struct cc_err *err) {
+    struct op_collection of = op_garbage_of(pass, vm_name);
+    struct cc_strlist tags = {0};
+    int rc = of.registry->ops->list_tags(of.registry->ctx, vm_name, &pass->arena, &tags, err);
 
-    for (size_t i = 0; number > 0 && i < pass->snapshots.count; i++)
-        later += reboot_number(pass, cc_cocoonsnapshot_of(pass->snapshots.items[i])) > number;
-    return later >= OP_REBOOT_SNAPSHOTS_MAX;
+    if (rc != 0)
+        return rc == CC_CANCELED || cc_code_is_transient(rc) ? rc : 0;
+    for (size_t i = 0; i < tags.count && rc == 0; i++)
+        if (cc_text_starts_with(tags.items[i], CC_KIND_DISCARDED "-"))
+            rc = expire_tag(pass, &of, tags.items[i], err);
+    return rc;
 }
 
 /* Only a completed reboot's snapshot gets a number. After any other, it may have the only working guest. */
@@ -121,11 +157,11 @@ CC_YIELDS static int number_last_reboot(struct op_pass *pass, struct cc_err *err
 
     for (size_t i = 0; pass->reboot.stage == OP_REBOOT_COMPLETED && i < pass->snapshots.count; i++) {
         const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
-        int64_t number = reboot_number(pass, snapshot);
+        int64_t number = reboot_number(pass, &snapshot->base);
 
         highest = number > highest ? number : highest;
-        if (number == 0 && is_expiring(pass, snapshot) && op_snapshot_is_kind(snapshot, CC_KIND_DISCARDED) &&
-            op_snapshot_has_copy(snapshot, pass->reboot.snapshot))
+        if (!cc_strmap_has(&snapshot->base.meta.annotations, CC_KEY_REBOOT_NUMBER) &&
+            op_snapshot_is_kind(snapshot, CC_KIND_DISCARDED) && op_snapshot_has_copy(snapshot, pass->reboot.snapshot))
             meta = &snapshot->base.meta;
     }
     if (!meta)
@@ -146,7 +182,7 @@ void op_expire_earlier_reboots(struct op_pass *pass) {
     int rc = number_last_reboot(pass, &err);
 
     if (rc == 0)
-        rc = expire(pass, &pass->snapshots, is_of_earlier_reboot, &err);
+        rc = expire(pass, &pass->snapshots, CC_SET_REBOOTED, &err);
     if (rc == 0 || rc == CC_CANCELED)
         return;
     cc_log_warn("snapshots of earlier reboots not deleted, it is retried", CC_KV("error", err.msg));

@@ -1,7 +1,5 @@
 #include "cocoonset/memory/failover_resume.h"
 
-#include <string.h>
-
 #include "base/text.h"
 #include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/memory/failover_states.h"
@@ -10,13 +8,11 @@
 #include "cocoonset/memory/seed.h"
 #include "cocoonset/memory/undo.h"
 #include "cocoonset/pass/node_state.h"
+#include "meta/discarded.h"
 #include "meta/keys.h"
 #include "meta/state_loss.h"
 #include "obs/log.h"
-#include "oci/kept_tags.h"
 #include "oci/reference.h"
-
-#define KEPT_TAG_DIGITS 10 /* as in cc_is_kept_tag */
 
 struct attempt {
     struct op_seed seed;
@@ -69,14 +65,12 @@ CC_YIELDS static int write_tag(struct op_pass *pass, struct attempt *attempt, co
 CC_YIELDS static int keep_base(struct op_pass *pass, struct attempt *attempt, const char **ret_note,
                                struct cc_err *err) {
     const char *vm_name = attempt->seed.vm_name;
-    const char *tag =
-        cc_arena_printf(&pass->arena, "discarded-%.*s", KEPT_TAG_DIGITS, attempt->state->digest + strlen("sha256:"));
-    int rc = op_stored_copy(op_pass_registry(pass), vm_name, &attempt->stored, vm_name, tag,
-                            (struct cc_pair){CC_ANNOTATION_KEPT_AS, tag}, err);
+    const char *tag = cc_discarded_tag(attempt->state->digest, &pass->arena);
+    int rc = op_keep_as_tag(pass, vm_name, tag, &attempt->stored, err);
 
-    if (rc == 0)
+    if (attempt->stored.manifest)
         *ret_note = cc_arena_printf(&pass->arena, ", and is kept as %s:%s", vm_name, tag);
-    return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+    return rc;
 }
 
 /* A backup of the registry may have the blob. Newer checkpoints would replace a damaged one, and a user's

@@ -114,7 +114,6 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
     *ret_is_gone = rc == 0 && note;
     if (!*ret_is_gone)
         return rc == 0 ? 0 : cc_err_wrap(err, "drop the stale snapshot of %s", of.vm_name);
-    note = op_undo_note_with_advice(pass, pod_name, choice->stored, note);
     if (choice->source == OP_SOURCE_OTHER_IMAGE)
         op_loss_record(pass, pod_name, of.vm_name, OP_LOSS_IMAGE_CHANGED,
                        "its snapshot was of image %s and was deleted, because the spec names %s%s",

@@ -4,7 +4,7 @@
 #include "base/text.h"
 #include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/memory/garbage.h"
-#include "cocoonset/memory/undo.h"
+#include "cocoonset/memory/keep.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/deferred_check.h"
@@ -114,15 +114,11 @@ CC_YIELDS static int put_tag(const struct cc_registry *registry, const char *vm_
 CC_YIELDS static int keep_as_previous(struct op_pass *pass, const char *vm_name, const struct tagged *latest,
                                       struct cc_err *err) {
     const struct cc_registry *registry = op_pass_registry(pass);
-    const char *tag = NULL;
-    int rc = cc_snapshot_keep(registry, vm_name, CC_TAG_PREVIOUS, &pass->arena, &tag, err);
+    bool is_kept = false;
+    int rc = cc_snapshot_keep(registry, vm_name, CC_TAG_PREVIOUS, &pass->arena, &(const char *){NULL}, err);
     if (rc == 0)
-        rc = cc_snapshot_keep(registry, vm_name, latest->id.digest, &pass->arena, &tag, err);
-    if (rc != 0 || !tag)
-        return rc;
-    op_pass_event(pass, CC_EVENT_NORMAL, OP_EVENT_SNAPSHOT_KEPT,
-                  "the :latest that is replaced is kept as %s:%s; " CC_KEPT_TAG_ADVICE, vm_name, tag);
-    return put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err);
+        rc = op_keep_as_previous(pass, vm_name, latest->id.digest, &is_kept, err);
+    return is_kept ? put_tag(registry, vm_name, CC_TAG_PREVIOUS, latest, err) : rc;
 }
 
 static bool is_of_late_pod(const struct tagged *hibernate, const struct tagged *latest) {

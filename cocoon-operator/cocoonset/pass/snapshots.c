@@ -1,8 +1,5 @@
 #include "cocoonset/pass/snapshots.h"
 
-#include <string.h>
-
-#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "guest/kept_spec.h"
@@ -14,8 +11,6 @@
 #include "pods/live.h"
 #include "store/copies.h"
 #include "store/repairs.h"
-
-#define HASH_DIGITS 10
 
 static const char *set_of(const struct cc_cocoonsnapshot *snapshot) {
     const char *source = cc_text_equal(snapshot->source_kind, cc_cocoonset_resource.kind) ? snapshot->source_name : "";
@@ -88,16 +83,6 @@ int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "list the checkpoints");
 }
 
-int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struct cc_err *err) {
-    struct cc_object_list found cc_cleanup(cc_object_list_done) = {0};
-    struct cc_kube_selection selection = {.resource = &cc_cocoonsnapshot_resource,
-                                          .namespace = op_pass_namespace(pass),
-                                          .field_selector = cc_arena_printf(&pass->arena, "metadata.name=%s", name)};
-    int rc = op_list_live(pass->controller->options.kube, &selection, &found, err);
-    *ret = found.count > 0;
-    return rc;
-}
-
 const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name) {
     return cc_cocoonsnapshot_of(cc_cache_get(pass->controller->options.snapshots, op_pass_namespace(pass), name));
 }
@@ -124,26 +109,15 @@ json_t *op_snapshots_describe_guest(struct op_pass *pass, const struct cc_snapsh
 }
 
 int op_snapshots_create(struct op_pass *pass, const struct op_snapshot_plan *plan, struct cc_err *err) {
-    const struct cc_kube_resource *resource = &cc_cocoonsnapshot_resource;
-    json_t *members cc_cleanup(cc_json_decref_p) = cc_snapshot_members_encode(plan->members, plan->count);
-    char *text cc_cleanup(cc_free_p) = cc_json_dump(members);
     bool is_of_set = cc_text_equal(plan->kind, CC_KIND_REPLACED) || cc_text_equal(plan->kind, CC_KIND_DELETED);
-    json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
-        "{s:s, s:s, s:{s:s, s:{s:s, s:s}, s:{s:s, s:s*, s:s*, s:s*}, s:[s]}, s:{s:{s:s, s:s}}}", "apiVersion",
-        resource->api_version, "kind", resource->kind, "metadata", "name", plan->name, "labels", CC_KEY_SET_NAME,
-        op_pass_set_name(pass), CC_KEY_SNAPSHOT_KIND, plan->kind, "annotations", CC_KEY_SNAPSHOT_MEMBERS, text,
-        CC_KEY_SUPERSEDES, plan->supersedes, CC_KEY_CHECKPOINT_GUEST, plan->guest, CC_KEY_NODE_EPOCH, plan->node_epoch,
-        "finalizers", CC_FINALIZER_SNAPSHOT, "spec", "source", "kind", is_of_set ? "CocoonSet" : "Pod", "name",
-        is_of_set ? op_pass_set_name(pass) : plan->members[0].pod_name);
-    struct cc_kube_ref ref = {resource, op_pass_namespace(pass), plan->name, NULL};
+    json_t *object cc_cleanup(cc_json_decref_p) = op_snapshot_plan_encode(plan, op_pass_set_name(pass), is_of_set);
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, plan->name);
     if (!plan->is_of_earlier_set)
         cc_json_set_text(cc_json_path(object, "metadata", "annotations", NULL), CC_KEY_SET_UID,
                          pass->set->base.meta.uid);
     if (cc_text_equal(plan->kind, CC_KIND_DISCARDED))
         json_object_update_new(cc_json_path(object, "metadata", "annotations", NULL),
                                op_snapshots_describe_guest(pass, plan->members));
-    if (plan->ttl_s > 0)
-        cc_json_set_int(json_object_get(object, "spec"), "ttlSecondsAfterFinished", plan->ttl_s);
     int rc = plan->is_dry_run ? cc_kube_create_dry_run(pass->controller->options.kube, &ref, object, err)
                               : cc_kube_create(pass->controller->options.kube, &ref, object, NULL, err);
     return rc == CC_EXISTS ? 0 : rc;
@@ -188,15 +162,6 @@ bool op_snapshot_has_copy(const struct cc_cocoonsnapshot *snapshot, const char *
         if (cc_text_equal(snapshot->status.members[i].source_digest, digest))
             return true;
     return false;
-}
-
-const char *op_snapshots_name_of_copies(struct op_pass *pass, const char *prefix, const struct op_snapshot_plan *plan) {
-    char digest[CC_DIGEST_BYTES] = "";
-    for (size_t i = 0; i < plan->count; i++) {
-        char *text cc_cleanup(cc_free_p) = cc_xasprintf("%s%s", digest, plan->members[i].source_digest);
-        cc_digest_of(text, strlen(text), digest);
-    }
-    return cc_arena_printf(&pass->arena, "%s-%s-%.*s", prefix, plan->kind, HASH_DIGITS, digest + strlen("sha256:"));
 }
 
 int op_checkpoint_position(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint, struct cc_position *ret,

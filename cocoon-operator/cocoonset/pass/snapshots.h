@@ -16,22 +16,10 @@ CC_YIELDS CC_MUST_USE int op_snapshots_list_live(struct op_pass *pass, const cha
                                                  struct cc_err *err);
 /* Replaces pass->snapshots with the set's checkpoints as the API server has them now. */
 CC_YIELDS CC_MUST_USE int op_snapshots_list_checkpoints(struct op_pass *pass, struct cc_err *err);
-/* Asks the API server. */
-CC_YIELDS CC_MUST_USE int op_snapshots_exists(struct op_pass *pass, const char *name, bool *ret, struct cc_err *err);
 /* A reference from the cache; NULL when absent. */
 const struct cc_cocoonsnapshot *op_snapshots_get(const struct op_pass *pass, const char *name);
 void op_snapshot_unref_p(const struct cc_cocoonsnapshot **snapshot);
 
-struct op_snapshot_plan {
-    const char *name, *kind;
-    const struct cc_snapshot_member *members;
-    size_t count;
-    int32_t ttl_s; /* 0 = none */
-    /* Of a checkpoint: CC_KEY_SUPERSEDES, CC_KEY_CHECKPOINT_GUEST and CC_KEY_NODE_EPOCH. NULL = none. */
-    const char *supersedes, *guest, *node_epoch;
-    bool is_dry_run;
-    bool is_of_earlier_set; /* so it does not get this set's CC_KEY_SET_UID */
-};
 /* The annotations with the program and the size of this member's guest, as far as they are known. New reference. */
 json_t *op_snapshots_describe_guest(struct op_pass *pass, const struct cc_snapshot_member *member);
 /* One of that name that exists already is no error. That of a discarded guest gets op_snapshots_describe_guest. */
@@ -51,8 +39,6 @@ struct cc_snapshot_member op_snapshots_member_of_tag(struct op_pass *pass, const
 bool op_snapshot_lacks_space(const struct cc_cocoonsnapshot *snapshot);
 /* The snapshot is ready, and has a copy of that manifest. */
 bool op_snapshot_has_copy(const struct cc_cocoonsnapshot *snapshot, const char *digest);
-/* "<prefix>-<kind>-<hash of the members' digests>", in the arena. */
-const char *op_snapshots_name_of_copies(struct op_pass *pass, const char *prefix, const struct op_snapshot_plan *plan);
 /* Of a ready snapshot of one VM; unknown if the registry has lost it. */
 CC_YIELDS CC_MUST_USE int op_checkpoint_position(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,
                                                  struct cc_position *ret, struct cc_err *err);

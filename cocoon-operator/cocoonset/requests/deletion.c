@@ -190,19 +190,10 @@ CC_YIELDS static int start_retention(struct op_pass *pass, const char *vm_name, 
     const struct op_retention_policy *policy = &pass->controller->options.retention;
     const struct cc_kube *kube = pass->controller->options.kube;
     const char *set = cc_object_key(&pass->set->base.meta, &pass->arena);
-    int rc =
-        keeps_latest ? op_retention_record(policy, kube, op_pass_registry(pass), set, vm_name, CC_TAG_LATEST, err) : 0;
+    int rc = keeps_latest
+                 ? op_retention_record(policy, kube, op_pass_registry(pass), set, vm_name, CC_TAG_LATEST, 0, err)
+                 : 0;
     return rc != 0 ? rc : op_retention_record_kept(policy, kube, op_pass_registry(pass), set, vm_name, err);
-}
-
-/* A failure is only logged. */
-CC_YIELDS static int drop_latest(struct op_pass *pass, struct op_collection *of, struct cc_err *err) {
-    bool may_drop = false;
-    if (op_may_drop_latest(pass, of->vm_name, &may_drop, err) == 0 &&
-        (!may_drop || op_collect_own_tag(of, CC_TAG_LATEST, err) == 0))
-        return 0;
-    cc_log_warn("latest tag not dropped", CC_KV("vm", of->vm_name), CC_KV("error", err->msg));
-    return err->code == CC_CANCELED ? CC_CANCELED : 0;
 }
 
 /* A tag that cannot be dropped keeps the finalizer and the stash; dropping `:latest` is best effort. */
@@ -225,11 +216,11 @@ CC_YIELDS static int drop_tags(struct op_pass *pass, const struct cc_strlist *na
         struct op_collection of = op_garbage_of(pass, vm_name);
         int rc = drop_snapshot(pass, &of, keeps_latest, err);
         if (rc == 0)
-            rc = op_discards_end(pass, vm_name, err);
+            rc = keeps_latest ? op_discards_end(pass, vm_name, err) : op_expire_tags_with_set(pass, vm_name, err);
         if (rc == 0)
             rc = start_retention(pass, vm_name, keeps_latest, err);
         if (rc == 0 && !keeps_latest)
-            rc = drop_latest(pass, &of, err);
+            rc = op_drop_own_latest(pass, &of, err);
         /* After their template, as in op_collect_template. */
         if (rc == 0)
             rc = drop_bases(pass, vm_name, keeps_latest, err);

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/quantity.h"
 #include "base/text.h"
+#include "cocoonset/memory/keep.h"
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
@@ -30,8 +31,7 @@
 #define DAMAGE_RECHECK_MS 30000 /* the bytes may have been damaged on their way */
 /* Reason Cancelled (Restored): `spec.restore` was removed or changed before a guest was replaced. */
 #define REASON_CANCELLED "Cancelled"
-#define REPLACED_TTL_MIN_S 86400 /* also where the undo for discards is shorter or off */
-#define REPLACED_TTL_SLACK_S 60  /* so that a new snapshot needs no renewal */
+#define REPLACED_TTL_SLACK_S 60 /* so that a new snapshot needs no renewal */
 
 /* --- the status --------------------------------------------------------------------------------------------------- */
 
@@ -360,26 +360,17 @@ static bool has_copies(struct op_pass *pass, const char *name, const struct work
 }
 
 /* A quota or a policy that refuses the snapshot ends the rollback, so that the guests run. */
-CC_YIELDS static int create_replaced(struct op_pass *pass, struct progress *progress,
-                                     const struct op_snapshot_plan *plan, struct cc_err *err) {
-    int rc = op_snapshots_create(pass, plan, err);
+CC_YIELDS static int fail_unless_kept(struct op_pass *pass, struct progress *progress, const struct op_kept *kept,
+                                      struct cc_err *err) {
     bool has_begun = is_in(progress, CC_RESTORE_REPLACING);
-    if (rc == 0 || (err->status != 403 && rc != CC_INVALID) || (has_begun && op_late_copies_are_pending(pass)))
-        return rc;
+    if (kept->state == OP_KEPT_PENDING || (has_begun && op_late_copies_are_pending(pass)))
+        return 0;
     const char *message = cc_arena_printf(&pass->arena,
-                                          "the present state cannot be kept, so %s replaced; correct the "
-                                          "cause and change spec.restore.requestID: %s",
-                                          has_begun ? "no further guest is" : "nothing was", err->msg);
-    /* A full quota also refuses a second create of the snapshot that has filled it. */
-    bool exists = false;
-    rc = plan->is_dry_run ? 0 : op_snapshots_exists(pass, plan->name, &exists, err);
+                                          "the present state cannot be kept as CocoonSnapshot %s, so %s replaced; "
+                                          "correct the cause and change spec.restore.requestID: %s",
+                                          kept->name, has_begun ? "no further guest is" : "nothing was", kept->cause);
     /* Reason StateNotKept (Restored): The present state could not be kept, so no further guest was replaced. */
-    return rc != 0 || exists ? rc : advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept", message, err);
-}
-
-static int32_t replaced_ttl_s(const struct op_pass *pass) {
-    int32_t retention_s = pass->controller->options.discard_retention_s;
-    return retention_s > REPLACED_TTL_MIN_S ? retention_s : REPLACED_TTL_MIN_S;
+    return advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept", message, err);
 }
 
 /* *ret_is_kept: status->replaced names a snapshot that has every tag which is still to be overwritten. */
@@ -388,30 +379,18 @@ CC_YIELDS static int keep_old(struct op_pass *pass, struct progress *progress, c
     *ret_is_kept = has_copies(pass, progress->status.replaced, work);
     if (*ret_is_kept)
         return 0;
-    struct op_snapshot_plan plan = {
-        .kind = CC_KIND_REPLACED, .members = work->old, .count = work->old_count, .ttl_s = replaced_ttl_s(pass)};
-    plan.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &plan);
-    /* The source cannot also be the copy: if a user deleted it, deletion and rollback would wait for each other. */
-    if (cc_text_equal(plan.name, progress->status.request.snapshot_name))
-        plan.name = cc_arena_printf(&pass->arena, "%s-2", plan.name);
-    const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, plan.name);
-    if (!kept)
-        return create_replaced(pass, progress, &plan, err);
-    if (op_snapshot_awaits_repair(kept))
-        return advance(pass, progress, progress->status.phase, OP_REASON_REPAIRING, cc_cocoonsnapshot_message(kept),
-                       err);
-    if (!cc_cocoonsnapshot_is_finished(kept) || cc_object_is_deleting(&kept->base.meta))
-        return 0;
-    *ret_is_kept = has_copies(pass, plan.name, work);
+    struct op_kept kept;
+    int rc = op_keep(pass, (struct op_keep){OP_KEEP_REPLACED, work->old, .count = work->old_count}, &kept, err);
+    *ret_is_kept = rc == 0 && kept.state == OP_KEPT;
+    if (kept.snapshot && op_snapshot_awaits_repair(kept.snapshot))
+        return advance(pass, progress, progress->status.phase, OP_REASON_REPAIRING,
+                       cc_cocoonsnapshot_message(kept.snapshot), err);
     if (!*ret_is_kept)
-        return advance(pass, progress, CC_RESTORE_FAILED, "StateNotKept",
-                       cc_arena_printf(&pass->arena, "the present state could not be kept as CocoonSnapshot %s: %s",
-                                       plan.name, cc_cocoonsnapshot_message(kept)),
-                       err);
-    progress->status.replaced = plan.name;
+        return rc != 0 ? rc : fail_unless_kept(pass, progress, &kept, err);
+    progress->status.replaced = kept.name;
     /* A rollback that was cancelled may have made this snapshot long ago. */
-    int64_t left_s = plan.ttl_s - REPLACED_TTL_SLACK_S;
-    return op_snapshots_keep_until(pass, kept, (struct cc_wall){cc_now_wall().ns + left_s * CC_NS_PER_S}, err);
+    int64_t left_s = kept.ttl_s - REPLACED_TTL_SLACK_S;
+    return op_snapshots_keep_until(pass, kept.snapshot, (struct cc_wall){cc_now_wall().ns + left_s * CC_NS_PER_S}, err);
 }
 
 static const char *describe_kept(struct op_pass *pass, const struct progress *progress, const char *message) {
@@ -543,10 +522,10 @@ CC_YIELDS static int check_stored(struct op_pass *pass, struct op_seeds *seeds, 
 
 CC_YIELDS static int begin(struct op_pass *pass, struct progress *progress, const struct op_seeds *seeds,
                            struct cc_err *err) {
-    struct op_snapshot_plan trial = {
-        .kind = CC_KIND_REPLACED, .members = seeds->items[0].member, .count = 1, .is_dry_run = true};
-    trial.name = op_snapshots_name_of_copies(pass, op_pass_set_name(pass), &trial);
-    int rc = pass->guests.count > 0 ? create_replaced(pass, progress, &trial, err) : 0;
+    const struct op_keep trial = {OP_KEEP_TRIAL, seeds->items[0].member, .count = 1};
+    struct op_kept kept = {.state = OP_KEPT_PENDING};
+    int rc = pass->guests.count > 0 ? op_keep(pass, trial, &kept, err) : 0;
+    rc = rc != 0 ? rc : fail_unless_kept(pass, progress, &kept, err);
     if (rc != 0 || is_over(progress))
         return rc;
     return advance(pass, progress, CC_RESTORE_HIBERNATING, "Hibernating",

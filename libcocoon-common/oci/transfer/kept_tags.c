@@ -21,7 +21,7 @@ bool cc_is_kept_tag(const char *tag) {
            has_form(tag, "discarded-", DISCARDED_DIGITS);
 }
 
-static const char *tag_of(const char *digest, struct cc_arena *arena) {
+const char *cc_previous_tag(const char *digest, struct cc_arena *arena) {
     return cc_arena_printf(arena, CC_TAG_PREVIOUS "-%.*s", PREVIOUS_DIGITS, digest + strlen("sha256:"));
 }
 
@@ -29,7 +29,7 @@ const char *cc_earlier_latest_tag(const char *set_uid, struct cc_arena *arena) {
     char digest[CC_DIGEST_BYTES];
 
     cc_digest_of(set_uid, strlen(set_uid), digest);
-    return tag_of(digest, arena);
+    return cc_previous_tag(digest, arena);
 }
 
 int cc_snapshot_keep(const struct cc_registry *registry, const char *repository, const char *reference,
@@ -49,7 +49,7 @@ int cc_snapshot_keep_as(const struct cc_registry *registry, const char *reposito
     if (rc != 0 || cc_bytes_are_tombstone(body->data, body->len))
         return rc == CC_NOT_FOUND ? 0 : rc;
     cc_digest_of(body->data, body->len, digest);
-    tag = tag ? tag : tag_of(digest, arena);
+    tag = tag ? tag : cc_previous_tag(digest, arena);
     rc = registry->ops->put_manifest(registry->ctx, repository, tag,
                                      cc_text_or(manifest.media_type, CC_TYPE_OCI_MANIFEST), body->data, body->len, err);
     if (rc != 0 && err->status == 400 &&

@@ -76,7 +76,7 @@ MUTANTS = [
         "scenario": "undo",
         "fault": ("operator-0 PATCH .*/cocoonsnapshots/", "refused"),
         "why": "the tag is dropped before the CocoonSnapshot has it",
-        "edits": [(OP + "memory/undo.c", "        *ret_note = NULL;\n", "")],
+        "edits": [(OP + "memory/undo.c", "        *ret_note = NULL;\n", "        *ret_note = \"\";\n")],
     },
     {
         "name": "pending-checkpoint-is-passed-over",

@@ -19,7 +19,7 @@ MUTANTS = [
         "name": "quota-stops-a-discard",
         "scenario": "quota-discard",
         "why": "a full quota of snapshots keeps a set down",
-        "edits": [(OP + "memory/undo.c", "if (rc != 0 && err->status == 403)", "if (rc != 0 && err->status == 402)")],
+        "edits": [("cocoon-operator/retention/record.c", "err->status == 403", "err->status == 402")],
     },
     {
         "name": "latest-ordered-by-clocks",

@@ -1,4 +1,4 @@
-/* The `:latest` of a deleted set expires, unless anything speaks against that. */
+/* A tag that has a record expires, unless anything speaks against that. */
 #include "op_harness.h"
 
 #include "cocoonset/pass/pass.h"
@@ -41,7 +41,7 @@ static void end_deletion(struct op_test *t, int64_t then_s) {
 }
 
 static void collect(struct op_test *t, bool keeps_tag, size_t records) {
-    cc_ignore(op_collect(&(struct op_collector){policy, &t->kube, &t->registry}, &t->err), "the effects count");
+    cc_ignore(op_collect(&(struct op_collector){policy, &t->kube, &t->registry, 0}, &t->err), "the effects count");
     ck_assert_int_eq(op_has_tag(t, VM_M, "latest"), keeps_tag);
     ck_assert_uint_eq(fake_kube_count(t->api, "configmaps"), records);
 }
@@ -193,9 +193,47 @@ static void kept_tags_expire_too(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {kept_tags_expire_too,     expires_on_time,
-                                    stays_while_it_is_needed, only_the_recorded_save_expires,
-                                    every_step_can_fail,      a_base_that_is_written_meanwhile_goes_too};
+static void collect_undo(struct op_test *t, bool keeps_tag) {
+    const struct op_retention_policy usual = {0, "system", "here", NULL};
+
+    ck_assert_int_eq(op_collect(&(struct op_collector){usual, &t->kube, &t->registry, RETENTION_S}, &t->err), 0);
+    ck_assert_int_eq(op_has_tag(t, VM_M, "discarded-0123456789"), keeps_tag);
+}
+
+/* With the default settings. The record of :latest is from a time when those tags had a limit. */
+static void an_undo_expires_beside_its_set(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_deletion(&t, "here");
+    end_deletion(&t, 0);
+    op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    put_owned(&t, "discarded-0123456789", "here");
+    put_owned(&t, "discarded-ffffffffff", "here");
+    ck_assert_int_eq(op_retention_record(&policy, &t.kube, &t.registry, "ns/demo", VM_M, "discarded-0123456789",
+                                         RETENTION_S, &t.err),
+                     0);
+    ck_assert_int_eq(cc_sleep_ms((RETENTION_S - 1) * 1000, NULL), 0);
+    collect_undo(&t, true);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), 0);
+    op_edit_spec(&t, 2, "{'agent':{'image':'" VM_M ":discarded-0123456789'}}");
+    collect_undo(&t, true);
+    op_edit_spec(&t, 3, "{'agent':{'image':'" VM_M ":latest'}}");
+    collect_undo(&t, false);
+    ck_assert(fake_kube_drop(t.api, "cocoonsets", "ns", "demo"));
+    cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
+    collect_undo(&t, false);
+    ck_assert(op_has_tag(&t, VM_M, "latest") && op_has_tag(&t, VM_M, "discarded-ffffffffff"));
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {an_undo_expires_beside_its_set,
+                                    kept_tags_expire_too,
+                                    expires_on_time,
+                                    stays_while_it_is_needed,
+                                    only_the_recorded_save_expires,
+                                    every_step_can_fail,
+                                    a_base_that_is_written_meanwhile_goes_too};
 
 START_TEST(retention__cases) {
     cc_test_run_virtual(cases[_i], NULL);

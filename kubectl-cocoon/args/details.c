@@ -59,7 +59,8 @@ static const char *const details[KC_HELP + 1] = {
         "A guest that cannot run cocoon-guest needs `tar`, which gives existing files the source's permissions.\n",
     [KC_DELETE] = "A sandbox from `create` or from a pool is not saved, so only the snapshots that you have taken\n"
                   "remain. A set whose snapshotPolicy is `always` or `main-only` is saved first, and `restore SET\n"
-                  "latest` brings it back.\n"
+                  "latest` brings it back. The result names each snapshot that goes with a sandbox, such as the undo of\n"
+                  "an edit. --dry-run names them beforehand.\n"
                   "\n"
                   "-l and --all select among the sandboxes that `list` shows. `delete snapshots --all` deletes every\n"
                   "CocoonSnapshot of the namespace. That includes the cached steps of builds, the boot snapshots of\n"

@@ -23,11 +23,10 @@ json_t *kc_sandbox_manifest(const struct kc_app *app, const struct cc_kube_resou
     return manifest;
 }
 
+/* It does not advise a deletion, which could take the very snapshot along that the new sandbox is to start from. */
 static int refuse_name(const struct kc_change *change, const struct cc_kube_resource *holder, struct cc_err *err) {
-    return cc_err_set(err, CC_EXISTS,
-                      "%s %s already exists, and is not changed; give another name, or first run `kubectl cocoon "
-                      "delete -n %s %s`",
-                      holder->kind, change->name, change->app->namespace, change->name);
+    return cc_err_set(err, CC_EXISTS, "%s %s already exists, and is not changed; give another name", holder->kind,
+                      change->name);
 }
 
 /* The API server keeps only the names of one kind apart. */

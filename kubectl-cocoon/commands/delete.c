@@ -8,14 +8,26 @@
 #include "cluster/apply.h"
 #include "cluster/builds.h"
 #include "cluster/cluster.h"
+#include "commands/delete_remains.h"
 #include "commands/delete_targets.h"
-#include "commands/snapshot_table.h"
 #include "meta/keys.h"
 
-#define NAMED_SNAPSHOTS_MAX 5 /* in one result */
+struct deletion {
+    struct kc_targets targets;
+    struct cc_object_list snapshots; /* of the namespace, from before */
+};
+
+static void deletion_done(struct deletion *deletion) {
+    kc_targets_done(&deletion->targets);
+    cc_object_list_done(&deletion->snapshots);
+}
+
+static const struct deletion *deletion_of(const struct kc_change *change) {
+    return change->ctx;
+}
 
 static const struct kc_target *target_of(const struct kc_change *change) {
-    return &((const struct kc_targets *)change->ctx)->items[change->index];
+    return &deletion_of(change)->targets.items[change->index];
 }
 
 static const char *type_of(const struct cc_kube_resource *resource) {
@@ -46,9 +58,12 @@ CC_YIELDS static int write_deletion(struct kc_change *change, struct cc_err *err
     change->type = type_of(target->resource);
     if (target->label)
         return remove_build_name(change, &ref, err);
-    change->result = app->arguments.wait || app->arguments.dry_run ? "deleted" : "is being deleted";
+    const char *losses = kc_remains_predict(app, target, &deletion_of(change)->snapshots);
+
+    change->result = cc_arena_printf(
+        &app->arena, "%s%s", app->arguments.wait || app->arguments.dry_run ? "deleted" : "is being deleted", losses);
     change->outcome =
-        cc_arena_printf(&app->arena, "%s %s is still being deleted.", target->resource->kind, target->name);
+        cc_arena_printf(&app->arena, "%s %s is still being deleted%s.", target->resource->kind, target->name, losses);
     /* The API server ignores dryRun in the query of a deletion that has a body. */
     if (app->arguments.dry_run)
         return 0;
@@ -69,53 +84,14 @@ CC_YIELDS static int note_if_present(struct kc_app *app, const struct cc_kube_re
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
-static bool is_owned_by(const struct cc_object *object, const char *uid) {
-    for (size_t i = 0; i < object->meta.owner_count; i++)
-        if (cc_text_equal(object->meta.owners[i].uid, uid))
-            return true;
-    return false;
-}
-
 CC_YIELDS static int note_pods(struct kc_app *app, const struct kc_target *target, bool *ret, struct cc_err *err) {
     struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
     const char *selector = cc_arena_printf(&app->arena, "%s=%s", CC_KEY_SET_NAME, target->set_name);
     int rc = kc_list_if_allowed(app, &cc_pod_resource, selector, &pods, err);
 
     for (size_t i = 0; i < pods.count; i++)
-        *ret |= is_owned_by(pods.items[i], target->set_uid);
+        *ret |= kc_is_owned_by(pods.items[i], target->set_uid);
     return rc;
-}
-
-/* The names of the set's snapshots that outlive it; "" for none. In the arena. */
-CC_YIELDS static const char *remaining_snapshots(struct kc_app *app, const struct kc_target *target) {
-    struct cc_object_list all cc_cleanup(cc_object_list_done) = {0};
-    const char *names = "";
-    size_t count = 0;
-
-    cc_ignore(kc_list(app, &cc_cocoonsnapshot_resource, NULL, &all, &(struct cc_err){0}),
-              "they are not mentioned then");
-    for (size_t i = 0; i < all.count; i++) {
-        const struct cc_object *snapshot = all.items[i];
-
-        if (!cc_object_is_deleting(&snapshot->meta) && !is_owned_by(snapshot, target->set_uid) &&
-            kc_snapshot_belongs_to(cc_cocoonsnapshot_of(snapshot), target->set_name, NULL) &&
-            ++count <= NAMED_SNAPSHOTS_MAX)
-            names = cc_arena_printf(&app->arena, "%s%s%s", names, *names ? ", " : "", snapshot->meta.name);
-    }
-    return count > NAMED_SNAPSHOTS_MAX
-               ? cc_arena_printf(&app->arena, "%s and %zu more", names, count - NAMED_SNAPSHOTS_MAX)
-               : names;
-}
-
-CC_YIELDS static const char *describe_remains(struct kc_app *app, const struct kc_target *target) {
-    const char *snapshots = remaining_snapshots(app, target);
-    const char *guest = target->keeps_latest
-                            ? cc_arena_printf(&app->arena, "; `kubectl cocoon restore -n %s %s latest` brings it back",
-                                              app->namespace, target->set_name)
-                            : ", with its memory and files";
-
-    return cc_arena_printf(&app->arena, "deleted%s%s%s", guest, *snapshots ? "; these snapshots stay: " : "",
-                           snapshots);
 }
 
 CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
@@ -133,20 +109,26 @@ CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *er
     ret->is_done = rc == 0 && !remains;
     snprintf(ret->text, sizeof ret->text, "%s: Terminating", target->name);
     if (ret->is_done && target->set_name)
-        change->result = describe_remains(app, target);
+        change->result = cc_arena_printf(&app->arena, "deleted%s",
+                                         kc_remains_describe(app, target, &deletion_of(change)->snapshots));
     return rc;
 }
 
 int kc_delete(struct kc_app *app, struct cc_err *err) {
-    struct kc_targets targets cc_cleanup(kc_targets_done) = {0};
-    const struct kc_change_kind kind = {.write = write_deletion, .probe = probe, .ctx = &targets};
+    struct deletion deletion cc_cleanup(deletion_done) = {0};
+    const struct kc_change_kind kind = {.write = write_deletion, .probe = probe, .ctx = &deletion};
     struct cc_strlist names = {0};
-    int rc = kc_targets_find(app, &targets, err);
+    bool has_set = false;
+    int rc = kc_targets_find(app, &deletion.targets, err);
 
+    for (size_t i = 0; i < deletion.targets.count; i++) {
+        cc_strlist_add(&names, &app->arena, deletion.targets.items[i].name);
+        has_set |= deletion.targets.items[i].set_name != NULL;
+    }
+    if (rc == 0 && has_set)
+        rc = kc_list_if_allowed(app, &cc_cocoonsnapshot_resource, NULL, &deletion.snapshots, err);
     if (rc != 0)
         return rc;
-    for (size_t i = 0; i < targets.count; i++)
-        cc_strlist_add(&names, &app->arena, targets.items[i].name);
     if (names.count == 0)
         fprintf(app->progress, "No %s found in %s namespace.\n",
                 app->arguments.selected == KC_NAME_OF_OTHER ? "snapshots" : "sandboxes", app->namespace);

@@ -9,6 +9,7 @@
 #include "cluster/builds.h"
 #include "cluster/cluster.h"
 #include "commands/sandbox_list.h"
+#include "meta/vm_spec.h"
 
 void kc_targets_done(struct kc_targets *targets) {
     free(targets->items);
@@ -46,8 +47,7 @@ static void add_sandbox(struct kc_app *app, const struct kc_sandbox *sandbox, st
     if (set) {
         target.set_name = cc_arena_strdup(&app->arena, set->base.meta.name);
         target.set_uid = cc_arena_strdup(&app->arena, set->base.meta.uid);
-        target.keeps_latest =
-            !cc_text_equal(set->snapshot_policy, "never") && !cc_text_equal(set->snapshot_policy, "until-deleted");
+        target.keeps_latest = cc_should_snapshot(set->snapshot_policy, CC_ROLE_IS_MAIN);
     }
     add(targets, &target);
 }

@@ -5,12 +5,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/cocoonsnapshot.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "commands/guest_words.h"
 #include "commands/main_pod.h"
 #include "commands/sandbox_spec.h"
+#include "meta/keys.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
 
@@ -378,6 +380,35 @@ START_TEST(delete__reaches_only_what_it_names) {
 }
 END_TEST
 
+static void put_kept(const char *name, const char *kind, const char *set_uid, const char *ttl) {
+    put("CocoonSnapshot", name,
+        cc_arena_printf(&the.arena,
+                        ",'labels':{'" CC_KEY_SNAPSHOT_KIND "':'%s'},'annotations':{'" CC_KEY_SET_UID
+                        "':'%s','" CC_KEY_SNAPSHOT_MEMBERS "':'[{\\'podName\\':\\'dev-0\\'}]'}",
+                        kind, set_uid),
+        cc_arena_printf(&the.arena, "'spec':{'source':{'kind':'CocoonSet','name':'dev'}%s}", ttl));
+}
+
+START_TEST(delete__names_the_snapshots_that_go) {
+    put_kept("checkpoint", "checkpoint", "uid-dev", "");
+    put_kept("earlier", "discarded", "uid-other", ",'ttlSecondsAfterFinished':9");
+    put_kept("for-good", "discarded", "uid-dev", "");
+    put_kept("undo", "replaced", "uid-dev", ",'ttlSecondsAfterFinished':9");
+    ck_assert_int_eq(run("delete dev --dry-run"), 0);
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/dev deleted; these snapshots go with it: checkpoint (server dry run)\n");
+    ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "dev", "{'spec':{'snapshotPolicy':'until-deleted'}}"));
+    ck_assert_int_eq(run("delete dev --wait=false"), 0);
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/dev is being deleted; these snapshots go with it: checkpoint, undo\n");
+}
+END_TEST
+
+START_TEST(delete__promises_only_the_save_of_this_set) {
+    put_kept("saved", "deleted", _i ? "uid-dev" : "uid-other", "");
+    ck_assert_int_eq(run("delete dev"), 0);
+    ck_assert_int_eq(cc_text_contains(the.out, "latest` brings it back"), _i);
+}
+END_TEST
+
 START_TEST(delete__refuses_a_blank_selector) {
     char *const argv[] = {(char[]){"kubectl-cocoon"}, (char[]){"delete"}, (char[]){"-l  "}};
 
@@ -437,6 +468,8 @@ int main(void) {
     tcase_add_test(tests, create__after_a_timeout_deletes_only_its_own_set);
     tcase_add_test(tests, builds__the_highest_number_wins_unless_a_snapshot_has_the_name);
     tcase_add_test(tests, builds__a_fork_prefers_the_sandbox_of_that_name);
+    tcase_add_test(tests, delete__names_the_snapshots_that_go);
+    tcase_add_loop_test(tests, delete__promises_only_the_save_of_this_set, 0, 2);
     tcase_add_test(tests, delete__keeps_a_build_until_its_last_name_goes);
     tcase_add_loop_test(tests, delete__reaches_only_what_it_names, 0, CC_ARRAY_LENGTH(SELECTIONS));
     tcase_add_test(tests, delete__refuses_a_blank_selector);

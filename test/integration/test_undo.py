@@ -2,14 +2,15 @@
 """The undo of a running guest on a real API server: what is kept, and for whom."""
 import pathlib
 import re
+import shlex
 import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, TOOLBOX_IMAGE, Suite, cocoonset, expect, run_suites
+from cases import IMAGE, PATIENCE, SET, TOOLBOX_IMAGE, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import enter_namespace, wait
-from tenants import TenantCluster, User
+from tenants import SYSTEM, TenantCluster, User, render
 from test_deleted_sets import delete, plugin
-from test_named_snapshots import await_event, await_restore, await_snapshot, fill_quota, snapshots
+from test_named_snapshots import await_event, await_restore, await_snapshot, cocoonsnapshot, fill_quota, snapshots
 
 
 def tags(case, pod="demo-0"):
@@ -131,6 +132,102 @@ def operators_tag_goes_with_the_sandbox(case):
     wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
 
 
+def follow(user, message):
+    """Runs each command that the message recommends, and returns their words."""
+    commands = [shlex.split(text) for text in re.findall(r"`(kubectl [^`]*)`", message)]
+    for words in commands:
+        plugin(user, *words[2:]) if words[1] == "cocoon" else user.kubectl(*words[1:])
+    return commands
+
+
+def edit_image(case, image):
+    """Returns the message of the loss, once the new guest runs."""
+    earlier = case.losses().get("demo-0")
+    case.edit(suspend=False, agent={"image": image})
+    wait("the next loss", PATIENCE, lambda: case.losses().get("demo-0") != earlier, 0.2)
+    case.await_running()
+    return case.losses()["demo-0"]["message"]
+
+
+def advice_keeps_the_undo(case):
+    case.add_node()
+    user = User(case.cluster, case.namespace)
+    first = case.start(cocoonset(snapshotPolicy="until-deleted"))["demo-0"]
+    case.watch.ignore(case.vm_name())
+    edit_image(case, TOOLBOX_IMAGE)
+    [name] = snapshots(case)
+    await_snapshot(case, name)
+    follow(user, plugin(user, "create", "demo", "--snapshot", name, status=1))
+    follow(user, plugin(user, "fork", name, "demo", status=1))
+    expect("the snapshots after the advice for a taken name", list(snapshots(case)), [name])
+    plugin(user, "snapshot", "demo", "own")
+    expect_in("a dry run", f"these snapshots go with it: {name} (server dry run)", plugin(user, "delete", "demo", "--dry-run"))
+    plugin(user, "create", "other", "--snapshot", name)
+    expect("the guest under another name", case.boot_ids()["other-0"], first)
+    expect_in("the deletion", f"these snapshots go with it: {name}; these snapshots stay: own\n", plugin(user, "delete", "demo"))
+    wait("only the user's snapshot is left", PATIENCE, lambda: list(snapshots(case)) == ["own"], 0.2)
+
+
+def undone_edit_names_both_guests(case):
+    case.add_node()
+    first = case.start(cocoonset(snapshotPolicy="until-deleted"))["demo-0"]
+    case.watch.ignore(case.vm_name())
+    edit_image(case, TOOLBOX_IMAGE)
+    second, [name] = case.boot_ids()["demo-0"], snapshots(case)
+    await_snapshot(case, name)
+    message = edit_image(case, IMAGE)
+    commands = follow(User(case.cluster, case.namespace), message)
+    expect(f"the commands of {message!r}", [words[2] for words in commands], ["restore", "fork"])
+    expect("the guests", case.boot_ids(), {"demo-0": first, f"{commands[1][-1]}-0": second})
+
+
+def delete_promises_only_its_own_save(case):
+    case.add_node()
+    user = User(case.cluster, case.namespace)
+    guests = case.start(cocoonset(snapshotPolicy="always"))
+    case.watch.ignore(case.vm_name())
+    follow(user, plugin(user, "delete", "demo"))
+    expect("the guest that came back", case.boot_ids(), guests)
+    delete(case)
+    case.apply(cocoonset(snapshotPolicy="always", agent={"resources": {"limits": {"memory": "1000Gi"}}}))
+    wait("a pod that no node takes", PATIENCE, case.pods, 0.2)
+    expect("the advice for a guest that never ran", follow(user, plugin(user, "delete", "demo")), [])
+
+
+def refuse_snapshots(case):
+    """By default a policy responds with 422."""
+    base, metadata = "/apis/admissionregistration.k8s.io/v1", {"name": case.namespace}
+    case.api.must("POST", f"{base}/validatingadmissionpolicies", {"metadata": metadata, "spec": {
+        "matchConstraints": {"resourceRules": [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["CREATE"], "resources": ["cocoonsnapshots"]}]},
+        "validations": [{"expression": f"object.metadata.namespace != '{case.namespace}'"}]}})
+    case.api.must("POST", f"{base}/validatingadmissionpolicybindings",
+                  {"metadata": metadata, "spec": {"policyName": case.namespace, "validationActions": ["Deny"]}})
+    wait("the policy is in force", PATIENCE, lambda: case.api.call("POST", f"{case.snapshots}?dryRun=All", cocoonsnapshot("probe"))[0] == 422, 0.3)
+
+
+def refused_snapshots_leave_tags_that_expire(case):
+    """The guest of the first tag is brought back, so its set needs that tag. The second is that of a running guest."""
+    def discarded():
+        return [tag for tag in tags(case) if tag.startswith("discarded-")]
+    case.add_node()
+    case.cluster.apply(render(["retention-rbac"]))
+    refuse_snapshots(case)
+    with case.cluster.operator_with(DISCARD_RETENTION="8s", RETENTION_NAMESPACE=SYSTEM):
+        case.start(cocoonset(snapshotPolicy="until-deleted"))
+        first, uid = case.boot_ids(), case.uids()
+        case.watch.ignore(case.vm_name())
+        case.suspend()
+        message = edit_image(case, TOOLBOX_IMAGE)
+        [needed] = discarded()
+        follow(User(case.cluster, case.namespace), message)
+        wait("the second tag", PATIENCE, lambda: len(discarded()) == 2, 0.2)
+        case.await_running("demo", lambda pod: pod["metadata"]["annotations"][SET + "image"].endswith(needed))
+        expect("the guest that came back, in a new pod", (case.boot_ids(), case.uids() != uid), (first, True))
+        wait("only the tag that is needed stays", PATIENCE, lambda: discarded() == [needed], 0.3)
+        case.delete()
+        wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
+
+
 def main_only_keeps_no_sub_agent(case):
     case.add_node()
     case.start(cocoonset(replicas=1, snapshotPolicy="main-only"))
@@ -151,4 +248,6 @@ if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suites(Suite([deleted_pod_comes_back, fork_has_the_earlier_program, fork_has_the_hibernated_program,
                                fork_has_the_applied_size, fork_of_a_removed_toolbox, operators_tag_goes_with_the_sandbox,
-                               main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing], cluster_class=TenantCluster)))
+                               advice_keeps_the_undo, undone_edit_names_both_guests, delete_promises_only_its_own_save,
+                               main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing],
+                              [refused_snapshots_leave_tags_that_expire], cluster_class=TenantCluster)))

@@ -47,6 +47,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "expiries.h"
 #include "encryption.h"
 #include "local_copies.h"
 #include "lost_hosts.h"
@@ -384,6 +385,7 @@ void sim_check_tag_delete(struct sim_daemon *daemon, const char *repository, con
     uint64_t value = vm ? sim_ledger_tag_value(world, vm->name) : 0;
 
     sim_returns_check_tag_delete(daemon, repository, reference);
+    sim_expiries_check_tag_delete(daemon, vm, reference);
     if (value == 0 || (strcmp(reference, CC_TAG_HIBERNATE) != 0 && !cc_text_equal(reference, digest)))
         return;
     const json_t *set = sim_set(world, vm->set);
@@ -664,6 +666,8 @@ void sim_check_kube_write(struct sim_daemon *daemon, const char *method, const c
 
     if (strcmp(method, "DELETE") == 0)
         sim_lost_hosts_check_delete(daemon, path, body);
+    if (strcmp(method, "DELETE") == 0)
+        sim_expiries_check_delete(daemon, path, body);
     if (is_told_only(path))
         return;
     daemon->world->writes++;

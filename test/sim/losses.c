@@ -10,6 +10,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "expiries.h"
 #include "meta/keys.h"
 #include "pools.h"
 #include "saves.h"
@@ -138,6 +139,7 @@ void sim_losses_observe(struct sim_world *world) {
         return;
     world->losses_version = version;
     sim_saves_observe(world);
+    sim_expiries_observe(world);
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = sim_set(world, vm->set);
         struct sim_losses *losses = losses_of(vm);

@@ -20,11 +20,13 @@
 #include "kube/leader.h"
 #include "api/namespace.h"
 #include "api/node.h"
+#include "expiries.h"
 #include "kube/watch_cache.h"
 #include "meta/keys.h"
 #include "obs/metrics.h"
 #include "pods/unread.h"
 #include "retention/base_sweeper.h"
+#include "retention/collector.h"
 #include "pool/controller.h"
 #include "sim.h"
 #include "snapshot/controller.h"
@@ -72,6 +74,10 @@ static struct cc_cache *new_cache(struct sim_operator_core *core, const struct c
     return cc_cache_new(core->daemon->world->loop, &options);
 }
 
+static struct op_retention_policy retention_of(const struct sim_operator_core *core) {
+    return (struct op_retention_policy){0, SIM_GUARD_NAMESPACE, "sim", core->events};
+}
+
 static struct op_gate *gate_of(struct sim_operator_core *core) {
     return core->gate.registry ? &core->gate : NULL;
 }
@@ -108,7 +114,8 @@ static void set_up(struct sim_operator_core *core) {
         .late_write_ms = CC_LATE_WRITE_MS,
         .snapshots = core->snapshots,
         .virtual_nodes = core->nodes,
-        .discard_retention_s = world->has_no_undo ? 0 : 24 * 3600,
+        .discard_retention_s = world->undo_s,
+        .retention = retention_of(core),
         .kube = &core->daemon->kube,
         .sets = core->sets,
         .pods = core->pods,
@@ -280,6 +287,14 @@ CC_YIELDS static int run_pool(void *arg, struct cc_err *err) {
     return op_pool_run(((struct sim_operator_core *)arg)->pool, err);
 }
 
+CC_YIELDS static int run_collector(void *arg, struct cc_err *err) {
+    struct sim_operator_core *core = arg;
+    struct sim_daemon *daemon = core->daemon;
+
+    return op_collector_run(
+        &(struct op_collector){retention_of(core), &daemon->kube, &daemon->registry, daemon->world->undo_s}, err);
+}
+
 CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_err *err) {
     struct cc_group group;
 
@@ -290,6 +305,9 @@ CC_YIELDS static int run_controllers(struct sim_operator_core *core, struct cc_e
     cc_ignore(cc_group_go(&group, "cocoonsnapshots", run_snapshot, core, NULL), "the error comes with the wait");
     cc_ignore(cc_group_go(&group, "lost hosts", op_lost_hosts_run, core->lost_hosts, NULL),
               "the error comes with the wait");
+    /* Within a run, it has work only if the undo is brief. */
+    if (core->daemon->world->has_registry && sim_expiries_are_brief(core->daemon->world))
+        cc_ignore(cc_group_go(&group, "retention", run_collector, core, NULL), "the error comes with the wait");
     if (core->pool)
         cc_ignore(cc_group_go(&group, "pools", run_pool, core, NULL), "the error comes with the wait");
     if (core->host_controller)

@@ -5,6 +5,7 @@
 #include "base/alloc.h"
 #include "base/strmap.h"
 #include "copies.h"
+#include "expiries.h"
 #include "late_requests.h"
 #include "local_copies.h"
 #include "oci/reference.h"
@@ -161,6 +162,7 @@ int sim_registry_store(struct sim_daemon *daemon, const char *repository, const 
         sim_registry_collect(world);
         manner->accept_dangling = true;
     }
+    sim_expiries_before_put(world, repository, reference);
     sim_named_before_put(daemon, repository, reference, text);
     int rc = server.ops->put_manifest(server.ctx, repository, reference, media_type, text, bytes, err);
 

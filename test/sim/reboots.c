@@ -81,7 +81,7 @@ void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_optio
         sim_violation(world, "q", "%s discards memory %llu of %s, and no reboot is under way", node->name,
                       (unsigned long long)source->memory, vm->name);
     /* Only scenarios are checked, because the users of random runs delete snapshots and use up their quota. */
-    if (world->options->scenario && !world->has_no_undo && !is_kept(world, vm, source->memory))
+    if (world->options->scenario && world->undo_s > 0 && !is_kept(world, vm, source->memory))
         sim_violation(world, "q", "%s boots the disk of %s before a CocoonSnapshot has its memory", node->name,
                       vm->name);
 }

@@ -7,6 +7,7 @@
 #include "base/text.h"
 #include "domains.h"
 #include "drafts.h"
+#include "expiries.h"
 #include "forks.h"
 #include "local_copies.h"
 #include "meta/keys.h"
@@ -353,7 +354,7 @@ const char *sim_rest_reason(struct sim_world *world, char *buffer, size_t bytes)
         !sim_local_copies_rest(world, buffer, bytes) || !sim_returns_rest(world, buffer, bytes) ||
         !sim_forks_rest(world, buffer, bytes) || !sim_domains_rest(world, buffer, bytes) ||
         !sim_reboots_rest(world, buffer, bytes) || !sim_drafts_rest(world, buffer, bytes) ||
-        !sim_saves_rest(world, buffer, bytes))
+        !sim_saves_rest(world, buffer, bytes) || !sim_expiries_rest(world, buffer, bytes))
         return buffer;
     return sim_macos_rests(world, buffer, bytes) && sim_singles_rest(world, buffer, bytes) ? NULL : buffer;
 }

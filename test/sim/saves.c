@@ -135,7 +135,7 @@ void sim_saves_check_remove(struct sim_daemon *node, struct sim_vm *vm, const st
                       vm->name, vk_vm_is_running(live->record) || live->saved_memory ? "memory" : "disk",
                       (unsigned long long)memory);
     settle(world, saves, memory);
-    if (saves->count < OWED_MAX && !world->has_no_undo)
+    if (saves->count < OWED_MAX && world->undo_s >= DAY_S)
         saves->owed[saves->count++] = memory;
 }
 

@@ -173,6 +173,26 @@ static void story_full_quota(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* Invariants (w) and (x) judge the tags. The set's policy would keep them beyond its deletion. */
+static void story_tags_expire(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
+    struct guest guest = note(world, "a-0");
+
+    sim_user_delete_pod(world, "a-0");
+    sim_sleep(world, world->undo_s * 1000 / 4);
+    expect(world, !is_plain(world) || is_under(world, &guest, guest.tag), "a tag has the running guest");
+    story_settle(world);
+    story_suspend(world, true);
+    story_settle(world);
+    sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    sim_sleep(world, world->undo_s * 1000 / 4);
+    expect(world, !is_plain(world) || fake_kube_count(world->api, "configmaps") == 1,
+           "the hibernated guest has a record");
+    story_delete_set(world);
+}
+
 static void story_save_fails(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
     struct guest guest = note(world, "a-0");
@@ -224,6 +244,7 @@ SIM_SCENARIOS = {
     {"keep-stopped-latest", "so it is as :latest, if its set is deleted", 1, story_stopped_vm_of_deleted_set},
     {"keep-without-operator", "a guest is kept while no operator runs", 1, story_without_operator},
     {"keep-full-quota", "a guest that gets no CocoonSnapshot stays under a tag", 1, story_full_quota},
+    {"brief-undo-tags", "a tag that stands in for a CocoonSnapshot expires like one", 1, story_tags_expire},
     {"keep-save-fails", "a guest stays until it is saved or given up", 1, story_save_fails},
     {"rollback-behind-cache", "a rollback waits until it is known how an evicted pod has ended", 1,
      story_rollback_behind_the_cache},

@@ -426,7 +426,8 @@ struct sim_world {
     bool defers_checks;        /* SNAPSHOT_BASE_CHECK=deferred */
     json_t *cached_names;      /* local_copies.c: its keys are the names that caches have used; NULL = none */
     bool collects_garbage;     /* the registry does, at any moment */
-    bool has_no_undo;          /* the operators keep no discarded snapshots */
+    int32_t undo_s;            /* for which the operators keep discarded guests; 0 = they keep none */
+    json_t *expiries;          /* of expiries.c; NULL = not used yet */
     bool has_named;            /* users take snapshots and ask for checkpoints, and hosts are lost */
     json_t *named;             /* named.c: what each CocoonSnapshot holds and has to hold; NULL = nothing yet */
     json_t *forks;             /* forks.c: likewise for local captures and their forks; NULL = no node has made one */

@@ -18,6 +18,7 @@
 #include "quotas.h"
 #include "mounts.h"
 #include "plain_images.h"
+#include "expiries.h"
 #include "full_disk.h"
 #include "full_memory.h"
 #include "runtimes.h"
@@ -129,7 +130,7 @@ static void build(struct sim_world *world) {
         world->image_source = cc_memory_registry_new();
     world->encrypts = scenario && strncmp(scenario->name, "v3-encrypted", strlen("v3-encrypted")) == 0;
     world->defers_checks = scenario && world->stresses_packs && strstr(scenario->name, "-deferred-");
-    world->has_no_undo = scenario && strncmp(scenario->name, "no-undo-", strlen("no-undo-")) == 0;
+    world->undo_s = sim_expiries_retention_s(world->options);
     world->registry_access =
         scenario && strstr(scenario->name, "open-registry") ? SIM_ACCESS_CLOSED : SIM_ACCESS_DECLARED;
     world->clock.in_order = scenario != NULL;
@@ -213,6 +214,7 @@ static void tear_down(struct sim_world *world) {
     free(world->tenants);
     json_decref(world->named);
     json_decref(world->forks);
+    json_decref(world->expiries);
     json_decref(world->damaged_copies);
     json_decref(world->cached_names);
 }

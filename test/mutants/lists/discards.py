@@ -3,6 +3,18 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "kept-tag-expires-early",
+        "scenario": "brief-undo-tags",
+        "why": "a guest that has only a tag is deleted by the next collection",
+        "edits": [("cocoon-operator/retention/record.c", "(ttl_s * CC_NS_PER_S)", "(ttl_s * CC_NS_PER_MS)")],
+    },
+    {
+        "name": "kept-tag-never-expires",
+        "scenario": "brief-undo-tags",
+        "why": "a full quota turns an undo into permanent storage",
+        "edits": [("cocoon-operator/retention/collector.c", "{.expiry = record->expires, ", "{")],
+    },
+    {
         "name": "latest-skips-a-stopped-vm",
         "scenario": "keep-stopped-latest",
         "why": "a set that keeps its guests loses them if it is deleted while their host is down",
@@ -24,7 +36,7 @@ MUTANTS = [
         "name": "last-copy-goes-with-its-set",
         "scenario": "base-of-deleted-set",
         "why": "a guest that its policy keeps is gone if its host was dead at the deletion",
-        "edits": [(OP + "memory/discards.c", "rc = op_last_copy_keep_for_policy(pass, guest, err);", "rc = 0;")],
+        "edits": [(OP + "memory/discards.c", "rc = keep_last_copy(pass, guest, err);", "rc = guest ? 0 : keep_last_copy(pass, guest, err);")],
     },
     {
         "name": "rollback-replaces-the-proof-of-a-save",

@@ -1063,6 +1063,12 @@ static void story_deleted_on_a_dead_host(struct sim_world *world) {
     expect_loss(world, "a-0", host, CC_LOSS_POD_REPLACED, "kubectl cocoon restore");
     expect(world, is_kept_under(world, name_of(world, "a-0"), CC_TAG_SNAPSHOT_PREFIX, memory),
            "a CocoonSnapshot has the base of the deleted pod");
+    json_t *kept cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    for (size_t i = 0; i < json_array_size(kept); i++)
+        sim_user_delete_snapshot(world, cc_json_text(cc_json_member(json_array_get(kept, i), "metadata"), "name"));
+    story_settle(world);
+    expect(world, !is_kept_under(world, name_of(world, "a-0"), "discarded-", memory), "the copy's tag goes with it");
     hibernate_and_resume(world);
     memory = base_of(world, "a-0");
     host = lose_host_of(world, "a-0");

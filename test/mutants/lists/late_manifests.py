@@ -145,7 +145,7 @@ MUTANTS = [
         "name": "rollback-keeps-in-its-source",
         "scenario": "rollback-to-the-kept-state",
         "why": "a rollback and the deletion of its source wait for each other",
-        "edits": [("cocoon-operator/cocoonset/requests/restore.c",
+        "edits": [("cocoon-operator/cocoonset/memory/keep.c",
                    "\"%s-2\"", "\"%s\"")],
     },
     {

@@ -335,7 +335,14 @@ static void set_up_controllers(struct app *app) {
         .namespaces = app->namespaces,
     };
     app->cocoonset = op_cocoonset_new(app->loop, &options);
-    app->bases = (struct op_base_sweeper){options.registry, options.cluster_id, app->sets, app->snapshots,
+    app->bases = (struct op_base_sweeper){.registry = options.registry,
+                                          .cluster_id = options.cluster_id,
+                                          .sets = app->sets,
+                                          .snapshots = app->snapshots,
+                                          .pods = app->pods,
+                                          .kube = options.kube,
+                                          .retention = options.retention,
+                                          .discard_retention_s = options.discard_retention_s,
                                           .late_write_ms = options.late_write_ms};
     op_base_sweeper_watch(&app->bases);
     struct op_hibernation_options hibernation = {

@@ -1,8 +1,8 @@
-/* The operator lists a VM's tags two to four minutes after the deletion of its set or of one of its CocoonSnapshots,
- * and those of all VMs once after it has become the leader. It deletes this cluster's bases whose set or template is
- * gone, in up to five attempts. A late base stays in the registry if its host is lost, the operator restarts in that
- * time too, and no pod has waited for the write. A pod does not wait if it is deleted by force or before its set, or if
- * its own deletion has caused the write. */
+/* The operator lists a VM's tags two to four minutes after the deletion of its set, its pod or one of its
+ * CocoonSnapshots, and those of all VMs once after it has become the leader. It deletes this cluster's bases whose set
+ * or template is gone, in up to five attempts. A late base stays in the registry if its host is lost, the operator
+ * restarts in that time too, and no pod has waited for the write. A pod does not wait if it is deleted by force or
+ * before its set, or if its own deletion has caused the write. */
 #include "retention/base_sweeper.h"
 
 #include <string.h>
@@ -11,14 +11,17 @@
 #include "api/cocoonsnapshot.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/discarded.h"
 #include "meta/keys.h"
 #include "meta/records.h"
 #include "meta/vm_name.h"
+#include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/late_write.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "store/collect.h"
+#include "store/copies.h"
 
 #define ATTEMPTS_MAX 5
 
@@ -39,10 +42,14 @@ static void add_set(struct op_base_sweeper *sweeper, const struct cc_object *set
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist names = {0};
 
+    op_managed_slots(cc_cocoonset_of(set), &arena, &names);
+    for (size_t i = 0; i < names.count; i++)
+        add_pod(sweeper, set, names.items[i]);
     for (size_t i = 0; i < status->guest_count; i++)
         add_pod(sweeper, set, status->guests[i].pod_name);
     for (size_t i = 0; i < status->loss_count; i++)
         add_pod(sweeper, set, status->losses[i].pod_name);
+    names = (struct cc_strlist){0};
     cc_delete_names_parse(cc_strmap_text(&set->meta.annotations, CC_KEY_DELETE_VM_NAMES), &arena, &names);
     for (size_t i = 0; i < names.count; i++)
         if (cc_is_vm_name_of_set(set->meta.namespace, set->meta.name, names.items[i]))
@@ -61,12 +68,20 @@ CC_NO_YIELD static void on_snapshot(void *ctx, const struct cc_object *before, c
         add_pod(ctx, before, cc_cocoonsnapshot_of(before)->status.members[i].pod_name);
 }
 
+CC_NO_YIELD static void on_pod(void *ctx, const struct cc_object *before, const struct cc_object *after,
+                               bool initial CC_UNUSED) {
+    if (before && (!after || !cc_text_equal(before->meta.uid, after->meta.uid)) &&
+        cc_pod_is_managed(cc_pod_of(before)) && !cc_flag_is_set(&before->meta.annotations, CC_KEY_KEEP_SNAPSHOT))
+        add_pod(ctx, before, before->meta.name);
+}
+
 void op_base_sweeper_watch(struct op_base_sweeper *sweeper) {
     if (!sweeper->registry || cc_text_is_empty(sweeper->cluster_id))
         return;
     sweeper->pending = json_object();
     cc_cache_add_handler(sweeper->sets, on_set, sweeper);
     cc_cache_add_handler(sweeper->snapshots, on_snapshot, sweeper);
+    cc_cache_add_handler(sweeper->pods, on_pod, sweeper);
 }
 
 /* The manifest names the owner, so it does not matter who had the repository swept. */
@@ -92,6 +107,25 @@ CC_YIELDS static int delete_if_ownerless(const struct op_base_sweeper *sweeper, 
     return rc != 0 || has_owner ? rc : op_collect_base(&of, tag, err);
 }
 
+/* A copy has the annotation of its source, which names another tag. */
+CC_YIELDS static int expire_if_unclaimed(const struct op_base_sweeper *sweeper, const char *repository, const char *tag,
+                                         struct cc_arena *arena, struct cc_err *err) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    int rc = op_stored_read(sweeper->registry, repository, tag, &stored, err);
+    const char *name = op_stored_annotation(&stored, CC_ANNOTATION_KEPT_FOR);
+    const char *namespace = op_stored_annotation(&stored, CC_ANNOTATION_OWNER_NAMESPACE);
+    const char *set =
+        cc_arena_printf(arena, "%s/%s", namespace, op_stored_annotation(&stored, CC_ANNOTATION_OWNER_SET));
+    const struct cc_object *snapshot = cc_cache_get(sweeper->snapshots, namespace, name);
+    bool is_unclaimed = !snapshot && cc_text_ends_with(name, tag);
+
+    cc_object_unref(snapshot);
+    if (!is_unclaimed)
+        return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
+    return op_retention_record(&sweeper->retention, sweeper->kube, sweeper->registry, set, repository, tag,
+                               sweeper->discard_retention_s > 0 ? sweeper->discard_retention_s : 1, err);
+}
+
 CC_YIELDS static int sweep(const struct op_base_sweeper *sweeper, const char *repository, struct cc_err *err) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist tags = {0};
@@ -100,6 +134,8 @@ CC_YIELDS static int sweep(const struct op_base_sweeper *sweeper, const char *re
     for (size_t i = 0; rc == 0 && i < tags.count; i++)
         if (cc_text_starts_with(tags.items[i], CC_TAG_BASE))
             rc = delete_if_ownerless(sweeper, repository, tags.items[i], err);
+        else if (cc_text_starts_with(tags.items[i], CC_KIND_DISCARDED "-"))
+            rc = expire_if_unclaimed(sweeper, repository, tags.items[i], &arena, err);
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 

@@ -1,12 +1,15 @@
 /* Deletes bases that have outlived their template or set. A base can arrive after its owner's deletion, and the journal
  * of the node that sent it can be lost with its host. So the repositories of deleted sets and CocoonSnapshots are
  * listed again once no such write can arrive, and those of all sets after a change of leader. A failover needs only
- * the base of a set that exists. */
+ * the base of a set that exists.
+ *
+ * A node also saves a deleted pod's guest that no status has listed as running, and which so gets no CocoonSnapshot.
+ * The sweep gives such a tag its expiry. */
 #ifndef OP_RETENTION_BASE_SWEEPER_H
 #define OP_RETENTION_BASE_SWEEPER_H
 
 #include "kube/watch_cache.h"
-#include "oci/registry.h"
+#include "retention/record.h"
 
 #define OP_BASE_SWEEPS_MAX 65536 /* pending repositories; beyond that the oldest is dropped */
 
@@ -14,7 +17,10 @@
 struct op_base_sweeper {
     const struct cc_registry *registry; /* NULL = none, and nothing is done */
     const char *cluster_id;             /* likewise */
-    struct cc_cache *sets, *snapshots;
+    struct cc_cache *sets, *snapshots, *pods;
+    const struct cc_kube *kube;
+    struct op_retention_policy retention;
+    int32_t discard_retention_s;
     int64_t late_write_ms;
     json_t *pending; /* private: failed attempts by repository */
 };

@@ -26,6 +26,8 @@ void cc_discarded_annotate(const struct cc_pod *pod, const char *tag, struct cc_
                   cc_enum_default(CC_ENUM_OS, cc_pod_annotation(pod, CC_KEY_OS)));
     cc_strmap_set(annotations, arena, CC_ANNOTATION_POD_BACKEND,
                   cc_enum_default(CC_ENUM_BACKEND, cc_pod_annotation(pod, CC_KEY_BACKEND)));
+    cc_strmap_set(annotations, arena, CC_ANNOTATION_KEPT_FOR,
+                  cc_arena_printf(arena, "%s-%s", pod->base.meta.name, tag));
     if (*class)
         cc_strmap_set(annotations, arena, CC_ANNOTATION_POD_CLASS, class);
 }

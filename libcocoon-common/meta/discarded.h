@@ -9,6 +9,8 @@
 #define CC_ANNOTATION_POD_OS "cocoonstack.snapshot.pod-os"
 #define CC_ANNOTATION_POD_BACKEND "cocoonstack.snapshot.pod-backend"
 #define CC_ANNOTATION_POD_CLASS "cocoonstack.snapshot.pod-cpu-class"
+/* The name of the CocoonSnapshot that it is to get. Without one, the tag expires. Nodes up to 0.8.0 do not write it. */
+#define CC_ANNOTATION_KEPT_FOR "cocoonstack.snapshot.kept-for"
 
 /* "discarded-<10 hex digits>", in the arena. */
 const char *cc_discarded_tag(const char *pod_uid, struct cc_arena *arena);

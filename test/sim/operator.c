@@ -128,7 +128,14 @@ static void set_up(struct sim_operator_core *core) {
         .cluster_id = "sim",
     };
     core->cocoonset = op_cocoonset_new(world->loop, &options);
-    core->bases = (struct op_base_sweeper){options.registry, options.cluster_id, core->sets, core->snapshots,
+    core->bases = (struct op_base_sweeper){.registry = options.registry,
+                                           .cluster_id = options.cluster_id,
+                                           .sets = core->sets,
+                                           .snapshots = core->snapshots,
+                                           .pods = core->pods,
+                                           .kube = options.kube,
+                                           .retention = options.retention,
+                                           .discard_retention_s = options.discard_retention_s,
                                            .late_write_ms = options.late_write_ms};
     op_base_sweeper_watch(&core->bases);
     struct op_hibernation_options hibernation = {

@@ -193,6 +193,24 @@ static void story_tags_expire(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* Invariant (x) judges the tag. */
+static void story_unlisted_guest(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
+    sim_user_delete_pod(world, "a-0");
+    for (int ms = 0; ms < HOLD_MS && (!sim_pod(world, "a-0") || sim_is_deleting(sim_pod(world, "a-0"))); ms += 10)
+        sim_sleep(world, 10);
+    world->operators[0].restart_ms = HOLD_MS;
+    sim_daemon_kill(&world->operators[0], "before it lists the new guest");
+    story_await_state(world, "a-0", CC_STATE_READY);
+    struct guest guest = note(world, "a-0");
+
+    sim_user_delete_pod(world, "a-0");
+    sim_sleep(world, HOLD_MS / 4);
+    expect(world, !is_plain(world) || is_under(world, &guest, guest.tag), "the node saves the guest");
+    story_settle(world);
+    story_delete_set(world);
+}
+
 static void story_save_fails(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
     struct guest guest = note(world, "a-0");
@@ -245,6 +263,7 @@ SIM_SCENARIOS = {
     {"keep-without-operator", "a guest is kept while no operator runs", 1, story_without_operator},
     {"keep-full-quota", "a guest that gets no CocoonSnapshot stays under a tag", 1, story_full_quota},
     {"brief-undo-tags", "a tag that stands in for a CocoonSnapshot expires like one", 1, story_tags_expire},
+    {"brief-undo-unlisted", "so does the tag of a guest that no status has listed", 1, story_unlisted_guest},
     {"keep-save-fails", "a guest stays until it is saved or given up", 1, story_save_fails},
     {"rollback-behind-cache", "a rollback waits until it is known how an evicted pod has ended", 1,
      story_rollback_behind_the_cache},

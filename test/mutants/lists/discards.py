@@ -3,6 +3,12 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "tag-of-an-unlisted-guest-stays",
+        "scenario": "brief-undo-unlisted",
+        "why": "a pod that is deleted right after its start leaves its guest in the registry",
+        "edits": [("cocoon-operator/retention/base_sweeper.c", "if (!is_unclaimed)", "if (!is_unclaimed || set)")],
+    },
+    {
         "name": "kept-tag-expires-early",
         "scenario": "brief-undo-tags",
         "why": "a guest that has only a tag is deleted by the next collection",

@@ -253,7 +253,7 @@ SUITES = [
     integration("claim-kills", RELEASE, 120, POOLS),
     Suite("client-names", f'{WITH_CLIENT} test/integration/client_names.py "$@"', RELEASE, 120, CLIENT, (*VMS, CLIENTS), "namespaces"),
     Suite("workspace", f'{WITH_CLIENT} test/integration/test_workspace.py "$@"', RELEASE, 90,
-          f"{PLUGIN} {CLIENT}_specs {CLIENT}_copies {CLIENT}sandbox.json packaging/completions/", (*CLUSTER, CLIENTS), "namespaces"),
+          f"{PLUGIN} {CLIENT}_specs {CLIENT}sandbox.json packaging/completions/", (*CLUSTER, CLIENTS), "namespaces"),
     Suite("streams", f'{WITH_CLIENT} test/integration/test_streams.py "$@"', CAMPAIGN, 150,
           f"{PLUGIN}cluster/ {PLUGIN}commands/port_forward {LIB}kube/channels {LIB}http/client_upgrade {KUBELET} {CLIENT}_forward {CLIENT}_session",
           (*CLUSTER, CLIENTS), "namespaces",
@@ -293,7 +293,7 @@ SUITES = [
     # --- simulated hosts, at large sizes or with earlier releases
     integration("capacity", RELEASE, 120, f"{HOSTS} {VK}node/"),
     Suite("memory-limits", f'{WITH_CLIENT} test/integration/test_memory_limits.py "$@"', CAMPAIGN, 600,
-          f"{TRANSFERS} {MERGE} {CLIENT}_copies", (*VMS, CLIENTS), "namespaces", samples=release(150, variables="SHRINK=8")),
+          f"{TRANSFERS} {MERGE}", (*VMS, CLIENTS), "namespaces", samples=release(150, variables="SHRINK=8")),
     integration("idle-memory", CAMPAIGN, 300, f"{OP}*idle {OP}service/", "", samples=release(60, variables="IDLE_SETS=50")),
     integration("rolling-drain", CAMPAIGN, 300, HOSTS, samples=release(60, variables="GUESTS=3")),
     integration("soak", CAMPAIGN, 1860, f"{LIB}aio/ {LIB}http/", "", samples=release(120, variables="MINUTES=0.5")),

@@ -165,6 +165,10 @@ CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, 
         return op_step_delete(pass, ret, err) == 0 ? 0 : cc_err_wrap(err, "delete");
     if (op_has_stale_claim(pass))
         return 0;
+    if (!pass->set->has_spec && *pass->set->from_snapshot) {
+        int rc = op_step_delete_expired(pass, &ends, err);
+        return rc != 0 || ends ? rc : op_step_from_snapshot(pass, &ends, err);
+    }
     int rc = read_objects(pass, &ends, err);
     if (rc == 0 && !ends)
         rc = observe_guests(pass, err);

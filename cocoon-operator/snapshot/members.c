@@ -78,22 +78,22 @@ CC_YIELDS static int read_set(struct op_snapshot_reconcile *reconcile, const cha
 /* After read_set, once the members are chosen. set may be NULL. */
 CC_YIELDS static int derive_fork(struct op_snapshot_reconcile *reconcile, const struct cc_object *set,
                                  struct cc_err *err) {
-    json_t *claim cc_cleanup(cc_json_decref_p) = NULL;
+    const struct cc_object *claim = NULL;
     if (!set || !json_is_object(reconcile->set_spec) || reconcile->status.member_count == 0)
         return 0;
-    struct cc_kube_ref ref = {&cc_cocoonclaim_resource, set->meta.namespace, cc_limited_claim_of(&set->meta), NULL};
-    int rc = ref.name ? cc_kube_get(reconcile->options->kube, &ref, &claim, err) : 0;
-    if (rc != 0 && rc != CC_NOT_FOUND)
-        return rc;
-    struct cc_fork_source source = {.snapshot = &reconcile->status,
-                                    .snapshot_name = reconcile->first->base.meta.name,
-                                    .spec = reconcile->set_spec,
-                                    .set = &set->meta,
-                                    .claim = claim,
-                                    .deadline = cc_cocoonset_of(set)->fork.deadline};
+    const struct cc_owner_reference *owner = cc_object_controller(&set->meta);
+    bool is_for_fork = op_snapshot_is_for_fork(reconcile);
+    if (is_for_fork && owner && cc_text_equal(owner->kind, cc_cocoonclaim_resource.kind) &&
+        op_read_live(reconcile->options->kube,
+                     &(struct cc_kube_ref){&cc_cocoonclaim_resource, set->meta.namespace, owner->name, NULL}, &claim,
+                     err) != 0)
+        return err->code;
+    struct cc_fork_source source = {&reconcile->status, reconcile->first->base.meta.name, reconcile->set_spec,
+                                    cc_cocoonset_of(set), cc_cocoonclaim_of(claim)};
     reconcile->fork_template = cc_fork_template(&source, cc_now_wall());
-    if (!op_snapshot_is_for_fork(reconcile))
-        cc_fork_template_drop_deadline(reconcile->fork_template);
+    cc_object_unref(claim);
+    if (!is_for_fork)
+        cc_fork_template_of_copy(reconcile->fork_template);
     if (json_dumpb(reconcile->fork_template, NULL, 0, JSON_COMPACT) > FORK_TEMPLATE_BYTES_MAX)
         cc_json_decref_p(&reconcile->fork_template);
     return 0;

@@ -247,6 +247,8 @@ static const struct flag flags[] = {
     {"no-egress", .is_switch = true, .offset = AT(create.has_no_egress), .scope = &of_create},
     {"mount", .set = add_mount, .scope = &of_create},
     {"label", .is_list = true, .is_pair = true, .offset = AT(labels), .scope = &of_new_sets},
+    {"accept-missing-policies", .is_switch = true, .offset = AT(create.accepts_missing_policies),
+     .scope = &of_new_sets},
     {"workdir", 'w', .offset = AT(session.workdir), .scope = &of_exec},
     {"user", 'u', .offset = AT(session.user), .scope = &of_exec},
     {"interactive", .is_switch = true, .offset = AT(claim.has_stdin), .scope = &of_exec},

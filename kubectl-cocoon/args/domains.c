@@ -5,6 +5,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "meta/credential_replace.h"
 
 struct destination {
     const char *name;
@@ -24,14 +25,6 @@ static bool parse_destination(const char *text, struct cc_arena *arena, struct d
     return cc_egress_name_is_valid(name + (cc_text_starts_with(name, "*.") ? 2 : 0)) && !strchr(name, '_') &&
            strlen(name) <= CC_EGRESS_NAME_BYTES_MAX && islower((unsigned char)(dot ? dot[1] : name[0])) &&
            (!text[length] || cc_parse_int32(text + length + 1, 1, UINT16_MAX, &ret->port));
-}
-
-json_t *kc_domains_entry(json_t *domains, const char *name) {
-    for (size_t i = 0; i < json_array_size(domains); i++)
-        if (cc_text_equal(cc_json_text(json_array_get(domains, i), "name"), name))
-            return json_array_get(domains, i);
-    cc_json_append_new(domains, json_pack("{s:s}", "name", name));
-    return json_array_get(domains, json_array_size(domains) - 1);
 }
 
 /* Keeps the ports sorted and unique, and returns their number. */
@@ -63,7 +56,7 @@ int kc_domains_parse(const struct kc_credential_arguments *given, json_t **ret, 
             cc_strlist_add(&with_ports, &arena, found[i].name);
     }
     for (int i = 0; i < given->domain_count; i++) {
-        json_t *entry = kc_domains_entry(domains, found[i].name);
+        json_t *entry = cc_domains_entry(domains, found[i].name);
 
         if (cc_strlist_has(&with_ports, found[i].name) &&
             add_port(entry, found[i].port > 0 ? found[i].port : CC_EGRESS_DEFAULT_PORT) > CC_EGRESS_PORTS_MAX)

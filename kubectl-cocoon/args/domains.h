@@ -9,7 +9,5 @@
 /* *ret: the list spec.egress.domains, with one entry for each name; a new reference. INVALID for a value other than
  * [*.]NAME[:PORT], or for more than CC_EGRESS_PORTS_MAX ports of one name. */
 CC_MUST_USE int kc_domains_parse(const struct kc_credential_arguments *given, json_t **ret, struct cc_err *err);
-/* The entry of such a list with exactly that name, which is appended if there is none. Borrowed. */
-json_t *kc_domains_entry(json_t *domains, const char *name);
 
 #endif

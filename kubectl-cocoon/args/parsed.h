@@ -99,7 +99,8 @@ struct kc_create_arguments {
     const char *image, *pool, *snapshot;
     int64_t idle_s; /* 0 = none */
     bool has_no_egress;
-    struct kc_values mounts; /* each is PATH=IMAGE */
+    bool accepts_missing_policies; /* also of fork */
+    struct kc_values mounts;       /* each is PATH=IMAGE */
 };
 
 /* Of exec, shell, cp, port-forward and logs. */

@@ -225,7 +225,9 @@ static const struct {
      "                           `*.DOMAIN` allows subdomains, and DOMAIN:PORT a port other than 443\n"
      "      --no-egress          create: let the guest reach no domain\n"},
     {ONLY(KC_CREATE) | ONLY(KC_FORK),
-     "      --label KEY=VALUE    create, fork: label the sandbox for -l, but not its pod; may be repeated\n"},
+     "      --label KEY=VALUE    create, fork: label the sandbox for -l, but not its pod; may be repeated\n"
+     "      --accept-missing-policies\n"
+     "                           create, fork: start a copy although a NetworkPolicy selects only its source\n"},
     {PROGRAMS, "  -e, --env KEY=VALUE      exec, shell: set a variable, or with KEY alone copy it from your shell; may "
                "be repeated\n"
                "  -w, --workdir DIRECTORY  exec, shell: start in this directory\n"

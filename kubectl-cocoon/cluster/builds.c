@@ -7,10 +7,6 @@
 #include "base/text.h"
 #include "cluster/cluster.h"
 
-bool kc_is_build(const struct cc_object_meta *snapshot) {
-    return cc_strmap_has(&snapshot->labels, KC_KEY_BUILD_DIGEST) || cc_strmap_has(&snapshot->labels, KC_KEY_BUILD_STEP);
-}
-
 const char *kc_build_name_of_key(const char *key) {
     return cc_text_starts_with(key, KC_KEY_BUILD_NAME_PREFIX) ? key + strlen(KC_KEY_BUILD_NAME_PREFIX) : NULL;
 }

@@ -6,11 +6,7 @@
 #include "kube/watch_cache.h"
 
 #define KC_KEY_BUILD_NAME_PREFIX "name.build.cocoonstack.io/" /* the value is a number, and the highest one counts */
-#define KC_KEY_BUILD_STEP "build.cocoonstack.io/step"
-#define KC_KEY_BUILD_DIGEST "build.cocoonstack.io/digest"
 
-/* Whether the snapshot is labelled as a finished build or a kept step. */
-bool kc_is_build(const struct cc_object_meta *snapshot);
 /* The build's name in a label's key, borrowed from it; NULL for another key. */
 const char *kc_build_name_of_key(const char *key);
 /* The snapshot to which the name leads, or NULL. */

@@ -7,6 +7,7 @@
 #include "api/cocoonclaim.h"
 #include "base/json.h"
 #include "cluster/cluster.h"
+#include "meta/fork.h"
 #include "view/output.h"
 
 #define NAME_PREFIX_BYTES_MAX 50
@@ -19,6 +20,7 @@ json_t *kc_sandbox_manifest(const struct kc_app *app, const struct cc_kube_resou
         json_pack("{s:s, s:s, s:{s:s, s:O*}, s:o}", "apiVersion", resource->api_version, "kind", resource->kind,
                   "metadata", "name", name, "labels", json_object_size(labels) > 0 ? labels : NULL, "spec", take_spec);
 
+    cc_fork_offer_labels(json_object_get(manifest, "metadata"), labels);
     kc_mark_created_by(app, manifest);
     return manifest;
 }

@@ -33,11 +33,7 @@ int kc_restore_progress(const struct kc_change *change, const struct cc_cocoonse
     if (!status)
         return 0;
     if (!cc_text_equal(status->phase, CC_RESTORE_COMPLETED)) {
-        /* A new set also has the phase Replacing, although it has no guest to replace. */
-        bool is_starting = status == &set->origin_status && cc_text_equal(status->phase, CC_RESTORE_REPLACING);
-
-        snprintf(ret->text, sizeof ret->text, "%s: %s, %s", change->name, is_starting ? status->reason : status->phase,
-                 status->message);
+        snprintf(ret->text, sizeof ret->text, "%s: %s, %s", change->name, status->phase, status->message);
         rc = check_can_complete(change, status, if_pending, err);
     } else if (is_seen) {
         rc = kc_set_has_settled(change->app, set, &ret->is_done, err);

@@ -1,4 +1,4 @@
-/* What --wait reads from status.restore and status.fromSnapshot. */
+/* What --wait reads from status.restore. */
 #ifndef KC_CLUSTER_RESTORE_PROGRESS_H
 #define KC_CLUSTER_RESTORE_PROGRESS_H
 

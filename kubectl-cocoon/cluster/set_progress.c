@@ -1,7 +1,7 @@
 #include "cluster/set_progress.h"
 
-#include "api/cocoonclaim.h"
 #include "api/cocoonhibernation.h"
+#include "api/ready_condition.h"
 #include "base/alloc.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
@@ -46,39 +46,14 @@ CC_YIELDS static int all_pods_are_settled(struct kc_app *app, const struct cc_co
     return rc;
 }
 
-/* A guest is not Ready without its variables, and some causes last until a user acts. */
-static int check_variables(const struct cc_cocoonset *set, struct cc_err *err) {
-    const struct cc_condition *delivered =
-        cc_condition_find(set->status.conditions, set->status.condition_count, "EnvironmentDelivered");
-
-    if (!delivered || delivered->observed_generation != set->base.meta.generation ||
-        !cc_claim_reason_is_error(delivered->reason))
-        return 0;
-    return cc_err_set(err, CC_INVALID,
-                      "CocoonSet %s runs without its variables, and is not Ready until they arrive: %s",
-                      set->base.meta.name, delivered->message);
-}
-
-/* Only an administrator can end that wait. */
-static int check_registry(const struct cc_cocoonset *set, struct cc_err *err) {
-    const struct cc_condition *waiting =
-        cc_condition_find(set->status.conditions, set->status.condition_count, "Reconciling");
-
-    if (!waiting || waiting->observed_generation != set->base.meta.generation ||
-        !cc_text_equal(waiting->reason, CC_REASON_REGISTRY_OPEN))
-        return 0;
-    return cc_err_set(err, CC_INVALID, "CocoonSet %s waits: %s", set->base.meta.name, waiting->message);
-}
-
 int kc_set_has_settled(struct kc_app *app, const struct cc_cocoonset *set, bool *ret, struct cc_err *err) {
+    const struct cc_condition *failed =
+        cc_condition_find(set->status.conditions, set->status.condition_count, CC_CONDITION_FAILED);
     const char *phase = set->status.phase;
     bool is_suspended = kc_set_stays_suspended(set);
-    int rc = is_suspended ? 0 : check_variables(set, err);
 
-    if (rc == 0)
-        rc = check_registry(set, err);
-    if (rc != 0)
-        return rc;
+    if (failed && cc_text_equal(failed->status, "True") && failed->observed_generation == set->base.meta.generation)
+        return cc_err_set(err, CC_INVALID, "%s", failed->message);
     if (!is_suspended && (cc_text_equal(phase, "Scaling") || cc_text_equal(phase, "Pending")))
         return all_pods_are_settled(app, set, ret, err);
     *ret = cc_text_equal(phase, is_suspended ? "Suspended" : "Running");

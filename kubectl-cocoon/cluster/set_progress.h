@@ -9,7 +9,7 @@
 /* One of these CocoonHibernations keeps the pod hibernated. */
 bool kc_pod_is_held(const struct cc_object_list *hibernations, const char *pod);
 /* *ret: a set that stays suspended is Suspended; in another, each pod is Ready or held. Errors are those of a list,
- * and INVALID if a running guest lacks its variables for a cause that a user has to fix. */
+ * and INVALID if the set has the condition Failed. */
 CC_YIELDS CC_MUST_USE int kc_set_has_settled(struct kc_app *app, const struct cc_cocoonset *set, bool *ret,
                                              struct cc_err *err);
 /* Replaces the text by the set's phase and counters. is_seen: the operator has observed the awaited generation. */

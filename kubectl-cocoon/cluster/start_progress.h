@@ -1,14 +1,13 @@
-/* The waits for a new set. The ctx of each probe is the kc_change that has created it. */
+/* The wait for a new set. The ctx of the probe is the kc_change that has created it. */
 #ifndef KC_CLUSTER_START_PROGRESS_H
 #define KC_CLUSTER_START_PROGRESS_H
 
 #include "cluster/apply.h"
 
-/* For a set that boots its image: done when it runs, with its variables and credentials. INVALID if it has failed. */
-CC_YIELDS int kc_boot_probe(void *ctx, struct kc_progress *ret, struct cc_err *err);
-/* The same for a set with spec.fromSnapshot. */
-CC_YIELDS int kc_fork_probe(void *ctx, struct kc_progress *ret, struct cc_err *err);
-/* Prints status.fork.warning of each set in that array of names, for which it waits up to 5 seconds in all. */
-CC_YIELDS void kc_fork_print_warnings(struct kc_app *app, const json_t *names);
+/* Done when the set runs, with its variables and credentials. It then prints the operator's warning about a copy, and
+ * the time limit that a fork has inherited. INVALID if the set has failed. */
+CC_YIELDS int kc_start_probe(void *ctx, struct kc_progress *ret, struct cc_err *err);
+/* Returns rc, the result of a copy's creation. If the cluster refused it for being too old, the error then says so. */
+int kc_copy_explain(int rc, struct cc_err *err);
 
 #endif

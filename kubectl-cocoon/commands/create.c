@@ -5,11 +5,9 @@
 #include "base/json.h"
 #include "cluster/new_sandbox.h"
 #include "cluster/start_progress.h"
-#include "commands/fork_manifest.h"
-#include "commands/fork_template.h"
+#include "commands/fork_source.h"
 #include "commands/own_values.h"
 #include "commands/sandbox_spec.h"
-#include "meta/fork.h"
 
 #define MANAGER "cocoon-sandbox" /* as for the sets of the Python client */
 
@@ -18,23 +16,16 @@ CC_YIELDS static int write_set(struct kc_change *change, struct cc_err *err) {
 
     if (change->app->arguments.wait)
         change->result = "is ready";
-    return rc;
+    return change->app->arguments.create.snapshot ? kc_copy_explain(rc, err) : rc;
 }
 
 /* *ret: a new reference. */
 CC_YIELDS static int build_copy(struct kc_app *app, const char *name, json_t **ret, struct cc_err *err) {
     struct kc_fork_source source = {0};
-    json_t *template cc_cleanup(cc_json_decref_p) = NULL;
     int rc = kc_fork_source_open_snapshot(app, app->arguments.create.snapshot, &source, err);
 
     if (rc == 0)
-        rc = kc_fork_template(app, &source.snapshot, &template, err);
-    if (rc == 0) {
-        cc_fork_template_drop_deadline(template);
-        rc = kc_copy_template_edit(&app->arguments, cc_now_wall(), template, err);
-    }
-    if (rc == 0)
-        *ret = kc_fork_manifest(app, &source, template, name);
+        *ret = kc_fork_manifest(app, &source, name);
     kc_fork_source_close(app, &source, false);
     return rc;
 }
@@ -51,11 +42,10 @@ CC_YIELDS static int build_manifest(struct kc_app *app, const char *name, json_t
 
 CC_YIELDS static int create_set(struct kc_app *app, struct cc_err *err) {
     struct kc_new_sandbox *sandbox = CC_ARENA_ARRAY(&app->arena, struct kc_new_sandbox, 1);
-    bool is_copy = app->arguments.create.snapshot != NULL;
     const struct kc_change_kind kind = {.resource = &cc_cocoonset_resource,
                                         .type = KC_SET_TYPE,
                                         .write = write_set,
-                                        .probe = is_copy ? kc_fork_probe : kc_boot_probe,
+                                        .probe = kc_start_probe,
                                         .ctx = (const void *)&sandbox};
     json_t *manifest cc_cleanup(cc_json_decref_p) = NULL;
     json_t *mark cc_cleanup(cc_json_decref_p) =
@@ -69,13 +59,8 @@ CC_YIELDS static int create_set(struct kc_app *app, struct cc_err *err) {
     json_object_update_recursive(manifest, mark);
     sandbox->manifest = manifest;
     rc = kc_apply(app, &kind, &sandbox->name, 1, err);
-    if (rc != 0) {
+    if (rc != 0)
         kc_new_sandbox_discard(app, sandbox, true);
-    } else if (is_copy && !app->arguments.dry_run) {
-        json_t *names cc_cleanup(cc_json_decref_p) = json_pack("[s]", sandbox->name);
-
-        kc_fork_print_warnings(app, names);
-    }
     return rc;
 }
 

@@ -7,10 +7,14 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/cluster.h"
+#include "cluster/new_sandbox.h"
 #include "cluster/set_names.h"
 #include "commands/latest.h"
+#include "commands/own_values.h"
+#include "commands/sandbox_spec.h"
 #include "commands/take_snapshot.h"
 #include "view/output.h"
+#include "view/sandboxes.h"
 
 CC_YIELDS static int capture(struct kc_app *app, struct kc_fork_source *source, struct cc_err *err) {
     struct kc_arguments *arguments = &app->arguments;
@@ -95,6 +99,17 @@ int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct c
         return kc_fork_source_open_snapshot(app, *name, ret, err);
     ret->shown = sandbox_of(app, *name);
     return capture(app, ret, err);
+}
+
+json_t *kc_fork_manifest(const struct kc_app *app, const struct kc_fork_source *source, const char *name) {
+    json_t *manifest =
+        kc_sandbox_manifest(app, &cc_cocoonset_resource, name, kc_own_labels(&app->arguments.labels),
+                            kc_copy_spec(&app->arguments, source->snapshot.object->base.meta.name, cc_now_wall()));
+    json_t *mark cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:{s:s}}}", "metadata", "annotations", KC_KEY_SOURCE, source->shown);
+
+    json_object_update_recursive(manifest, mark);
+    return manifest;
 }
 
 void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, bool is_needed) {

@@ -22,6 +22,8 @@ CC_YIELDS CC_MUST_USE int kc_fork_source_open_snapshot(struct kc_app *app, const
 /* The same for a set's :latest: the CocoonSnapshot that its deletion has left, or else a temporary one. */
 CC_YIELDS CC_MUST_USE int kc_fork_source_open_latest(struct kc_app *app, const char *set_name,
                                                      struct kc_fork_source *ret, struct cc_err *err);
+/* The manifest of a set that starts from it. New reference. */
+json_t *kc_fork_manifest(const struct kc_app *app, const struct kc_fork_source *source, const char *name);
 /* Deletes a temporary snapshot, unless a fork may still need it. Also after an interrupt; a failure is only printed. */
 CC_YIELDS void kc_fork_source_close(struct kc_app *app, struct kc_fork_source *source, bool is_needed);
 

@@ -9,8 +9,6 @@
 #include "cluster/cluster.h"
 #include "commands/take_snapshot.h"
 #include "meta/keys.h"
-#include "meta/vm_name.h"
-#include "oci/encryption.h"
 
 const char *kc_latest_set_of(const char *name, struct cc_arena *arena) {
     return cc_text_ends_with(name, KC_LATEST_SUFFIX)
@@ -20,28 +18,6 @@ const char *kc_latest_set_of(const char *name, struct cc_arena *arena) {
 
 static bool is_left_by_deletion(const struct cc_cocoonsnapshot *snapshot) {
     return cc_text_equal(cc_strmap_text(&snapshot->base.meta.labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_DELETED);
-}
-
-bool kc_snapshot_is_of_latest(const struct cc_cocoonsnapshot *snapshot) {
-    return is_left_by_deletion(snapshot) || cc_text_equal(snapshot->source_kind, CC_SOURCE_LATEST);
-}
-
-json_t *kc_latest_closed_spec(const struct cc_cocoonsnapshot *snapshot) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    const struct cc_cocoonsnapshot_status *status = &snapshot->status;
-    const struct cc_snapshot_member *first = &status->members[0];
-    int replicas = 0;
-
-    if (!*first->image || cc_text_starts_with(first->image, CC_IMAGE_HASH_PREFIX))
-        return NULL;
-    while ((size_t)replicas + 1 < status->member_count &&
-           cc_text_equal(status->members[replicas + 1].pod_name,
-                         cc_agent_pod_name(status->set_name, replicas + 1, &arena)))
-        replicas++;
-    json_t *agent = json_pack("{s:s, s:s, s:i}", "mode", "run", "image", first->image, "replicas", replicas);
-
-    cc_json_set_text_nonempty(agent, "backend", first->backend);
-    return json_pack("{s:o, s:b, s:{s:[]}}", "agent", agent, "denyIngress", true, "egress", "domains");
 }
 
 int kc_latest_copy(struct kc_app *app, const char *set_name, const char **ret_name, struct cc_err *err) {

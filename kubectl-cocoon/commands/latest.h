@@ -15,10 +15,5 @@ CC_YIELDS CC_MUST_USE int kc_latest_copy(struct kc_app *app, const char *set_nam
  * there is none. That one also has the set's toolboxes and its spec. */
 CC_YIELDS CC_MUST_USE int kc_latest_find_original(struct kc_app *app, const struct cc_cocoonsnapshot *copy,
                                                   const char **ret, struct cc_err *err);
-/* Whether the snapshot has the guests of a deleted set, so that a present set of that name says nothing about them. */
-bool kc_snapshot_is_of_latest(const struct cc_cocoonsnapshot *snapshot);
-/* For such a snapshot without a recorded spec: one that runs its agents, and allows them no network traffic, since
- * their restrictions are unknown. A new reference; NULL if the snapshot does not name its image. */
-json_t *kc_latest_closed_spec(const struct cc_cocoonsnapshot *snapshot);
 
 #endif

@@ -10,8 +10,5 @@
 json_t *kc_own_labels(const struct kc_values *given);
 /* Appends to the lists env and envFrom of `holder`. A variable or source replaces one of the same name. */
 void kc_own_variables_add(const struct kc_claim_arguments *given, json_t *holder);
-/* Edits a fork's template (meta/fork.h). INVALID if that would change a label of the source, or if the record of the
- * source's claim is malformed or would become too large. */
-CC_MUST_USE int kc_own_values_add_to_fork(const struct kc_claim_arguments *given, json_t *template, struct cc_err *err);
 
 #endif

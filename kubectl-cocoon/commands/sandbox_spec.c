@@ -11,6 +11,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "commands/own_values.h"
+#include "meta/credential_replace.h"
 
 #define MINUTE_S 60
 #define HOUR_S 3600
@@ -58,14 +59,10 @@ static void set_idle(json_t *spec, int64_t idle_s) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(counts); i++)
         if (counts[i] > 0)
             text = cc_arena_printf(&arena, "%s%" PRId64 "%c", text, counts[i], "hms"[i]);
-    if (!*text)
-        return;
-    json_t *edit cc_cleanup(cc_json_decref_p) = json_pack("{s:{s:s}}", "idle", "suspendAfter", text);
-
-    json_object_update_recursive(spec, edit);
+    if (*text)
+        cc_json_set_new(spec, "idle", json_pack("{s:s}", "suspendAfter", text));
 }
 
-/* It replaces a list that the spec has. */
 static void set_egress(json_t *spec, const struct kc_arguments *arguments) {
     json_t *domains = NULL;
 
@@ -77,18 +74,14 @@ static void set_egress(json_t *spec, const struct kc_arguments *arguments) {
     cc_json_set_new(spec, "egress", json_pack("{s:o}", "domains", domains));
 }
 
-/* A domain that the spec does not list is added. */
-static void add_credentials(json_t *spec, const struct kc_credential_arguments *given) {
-    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-
-    if (given->replacement_count > 0 && !cc_json_path(spec, "egress", "domains", NULL))
-        cc_json_set_new(spec, "egress", json_pack("{s:[]}", "domains"));
-    for (int i = 0; i < given->replacement_count; i++) {
-        struct cc_pair pair = kc_replaced_credential(given, i, &arena);
-
-        cc_json_set_new(kc_domains_entry(cc_json_path(spec, "egress", "domains", NULL), pair.key), "credential",
-                        json_pack("{s:s}", "secretName", pair.value));
-    }
+/* The fields that a set has from the command line, whether it boots or is a copy. */
+static void set_terms(json_t *spec, const struct kc_arguments *arguments, struct cc_wall now) {
+    if (arguments->claim.pod_labels.count > 0)
+        cc_json_set_new(spec, "podMetadata", json_pack("{s:o}", "labels", kc_own_labels(&arguments->claim.pod_labels)));
+    set_egress(spec, arguments);
+    set_idle(spec, arguments->create.idle_s);
+    /* For fork, that time is its snapshot's. */
+    set_lifecycle(spec, arguments->command == KC_CREATE ? arguments->ttl_s : 0, now, "Delete");
 }
 
 json_t *kc_claim_spec(const struct kc_arguments *arguments, const char *pool, struct cc_wall now) {
@@ -137,58 +130,24 @@ json_t *kc_boot_spec(const struct kc_arguments *arguments, struct cc_wall now) {
     cc_json_set_text_nonempty(agent, "storage", kc_size_quantity(size->storage, &arena));
     set_unless_empty(agent, "mounts", build_mounts(&arguments->create.mounts));
     kc_own_variables_add(&arguments->claim, agent);
-    if (arguments->claim.pod_labels.count > 0)
-        cc_json_set_new(spec, "podMetadata", json_pack("{s:o}", "labels", kc_own_labels(&arguments->claim.pod_labels)));
-    set_egress(spec, arguments);
-    add_credentials(spec, &arguments->credential);
-    set_idle(spec, arguments->create.idle_s);
-    set_lifecycle(spec, arguments->ttl_s, now, "Delete");
+    set_terms(spec, arguments, now);
+    for (int i = 0; i < arguments->credential.replacement_count; i++) {
+        struct cc_pair pair = kc_replaced_credential(&arguments->credential, i, &arena);
+
+        cc_credential_put(spec, pair.key, pair.value);
+    }
     return spec;
 }
 
-/* Only --domain may widen the snapshot's list. */
-static int check_reachable(const json_t *egress, const struct kc_credential_arguments *given, struct cc_err *err) {
+json_t *kc_copy_spec(const struct kc_arguments *arguments, const char *snapshot, struct cc_wall now) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    char *text cc_cleanup(cc_free_p) = cc_json_dump(egress);
-    struct cc_egress list = {0};
+    struct cc_strmap secrets = kc_replaced_credentials(&arguments->credential, &arena);
+    json_t *spec = json_pack("{s:{s:s}, s:s*}", "copyOf", "snapshotName", snapshot, "nodeName", arguments->node);
 
-    cc_ignore(cc_egress_parse(text, &arena, &list, NULL), "an invalid entry allows nothing");
-    for (int i = 0; i < given->replacement_count; i++) {
-        const char *name = kc_replaced_credential(given, i, &arena).key;
-        bool is_allowed = false;
-
-        for (size_t k = 0; k < list.count; k++)
-            is_allowed |=
-                cc_egress_domain_matches(&list.domains[k], name) && cc_egress_domain_has_https(&list.domains[k]);
-        if (!is_allowed)
-            return cc_err_set(
-                err, CC_INVALID,
-                "--credential: the sandbox's domain list does not allow %s on port 443; give --domain for "
-                "that name, and for all others that the sandbox needs",
-                name);
-    }
-    return 0;
-}
-
-int kc_copy_credentials_add(const struct kc_credential_arguments *given, json_t *spec, struct cc_err *err) {
-    const json_t *egress = cc_json_member(spec, "egress");
-    int rc = egress ? check_reachable(egress, given, err) : 0;
-
-    if (rc == 0)
-        add_credentials(spec, given);
-    return rc;
-}
-
-int kc_copy_template_edit(const struct kc_arguments *arguments, struct cc_wall now, json_t *template,
-                          struct cc_err *err) {
-    json_t *spec = cc_json_member(template, "spec");
-
-    set_egress(spec, arguments);
-    int rc = kc_copy_credentials_add(&arguments->credential, spec, err);
-
-    if (rc != 0)
-        return rc;
-    set_idle(spec, arguments->create.idle_s);
-    set_lifecycle(spec, arguments->ttl_s, now, "Delete");
-    return kc_own_values_add_to_fork(&arguments->claim, template, err);
+    kc_own_variables_add(&arguments->claim, json_object_get(spec, "copyOf"));
+    set_unless_empty(json_object_get(spec, "copyOf"), "credentials", cc_json_from_strmap(&secrets));
+    if (arguments->create.accepts_missing_policies)
+        cc_json_set_bool(spec, "acceptMissingPolicies", true);
+    set_terms(spec, arguments, now);
+    return spec;
 }

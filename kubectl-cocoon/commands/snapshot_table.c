@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cluster/builds.h"
+#include "meta/fork.h"
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "view/output.h"
@@ -115,7 +116,7 @@ json_t *kc_snapshot_rows(const struct cc_object_list *snapshots, const char *set
     size_t count = 0;
 
     for (size_t i = 0; i < snapshots->count; i++) {
-        if (!cc_strmap_has(&snapshots->items[i]->meta.labels, KC_KEY_BUILD_STEP) &&
+        if (!cc_strmap_has(&snapshots->items[i]->meta.labels, CC_KEY_BUILD_STEP) &&
             (!set_name || kc_snapshot_belongs_to(cc_cocoonsnapshot_of(snapshots->items[i]), set_name, set)))
             own[count++] = snapshots->items[i];
     }

@@ -1,6 +1,7 @@
 #include "api/cocoonclaim.h"
 
 #include "api/cocoonset_internal.h"
+#include "api/conditions.h"
 #include "api/decode_internal.h"
 #include "api/ready_condition.h"
 #include "api/summary.h"
@@ -131,6 +132,13 @@ json_t *cc_cocoonclaim_status_encode(const struct cc_cocoonclaim_status *status)
     cc_json_set_new(json, "summary",
                     cc_summary_is_empty(&status->summary) ? json_null() : cc_summary_patch(&status->summary));
     cc_ready_condition_encode(&status->ready, json);
+    if (cc_claim_reason_is_error(status->ready.reason)) {
+        struct cc_condition failed = status->ready;
+
+        failed.type = CC_CONDITION_FAILED;
+        failed.status = "True";
+        cc_json_append_new(json_object_get(json, "conditions"), cc_condition_encode(&failed));
+    }
     return json;
 }
 

@@ -184,6 +184,11 @@ static int decode_members(const json_t *json, struct cc_cocoonset *set, struct c
     cc_cocoonset_sandbox_decode(set->has_spec ? spec : NULL, cc_json_member(json, "status"), arena, set);
     if (set->has_spec)
         cc_cocoonset_find_unreadable(spec, set);
+    /* A copy counts as a set without a spec until the operator has completed it, but already uses its snapshot. */
+    if (set->has_spec && cc_json_member(spec, "copyOf") && !cc_json_member(spec, "agent")) {
+        set->from_snapshot = cc_api_text(cc_json_member(spec, "copyOf"), "snapshotName", arena);
+        set->has_spec = false;
+    }
     return 0;
 }
 

@@ -4,6 +4,7 @@
 
 #include "api/pod.h"
 
+#define CC_CONDITION_FAILED "Failed" /* of a set or claim: while it is True, clients do not wait */
 #define CC_READY_MESSAGE_BYTES_MAX 2048
 
 /* Strings are in the arena, and "" when the status has no such condition. */

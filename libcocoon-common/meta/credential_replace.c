@@ -22,6 +22,21 @@ const char *cc_credentials_replace(json_t *egress, const struct cc_strmap *secre
     return NULL;
 }
 
+json_t *cc_domains_entry(json_t *domains, const char *name) {
+    for (size_t i = 0; i < json_array_size(domains); i++)
+        if (cc_text_equal(cc_json_text(json_array_get(domains, i), "name"), name))
+            return json_array_get(domains, i);
+    cc_json_append_new(domains, json_pack("{s:s}", "name", name));
+    return json_array_get(domains, json_array_size(domains) - 1);
+}
+
+void cc_credential_put(json_t *spec, const char *domain, const char *secret_name) {
+    if (!cc_json_path(spec, "egress", "domains", NULL))
+        cc_json_set_new(spec, "egress", json_pack("{s:[]}", "domains"));
+    cc_json_set_new(cc_domains_entry(cc_json_path(spec, "egress", "domains", NULL), domain), "credential",
+                    json_pack("{s:s}", "secretName", secret_name));
+}
+
 bool cc_credentials_are_replaced(const char *egress, const struct cc_strmap *secrets) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_egress list;

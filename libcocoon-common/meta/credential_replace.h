@@ -10,6 +10,10 @@
 /* Edits a spec.egress, which may be NULL, and never adds a domain or a credential. Returns NULL, or else the first
  * domain that has no credential there, borrowed from `secrets`. */
 const char *cc_credentials_replace(json_t *egress, const struct cc_strmap *secrets);
+/* The entry of a spec.egress.domains with exactly that name, which is appended if there is none. Borrowed. */
+json_t *cc_domains_entry(json_t *domains, const char *name);
+/* Gives that domain of a set's spec a credential, and adds the domain and the list if they are absent. */
+void cc_credential_put(json_t *spec, const char *domain, const char *secret_name);
 /* Whether a spec.egress, as JSON text, names exactly that Secret for each of the domains. */
 bool cc_credentials_are_replaced(const char *egress, const struct cc_strmap *secrets);
 /* Whether a spec.egress names a different Secret for one of the domains. A domain that it lacks, or lists without a

@@ -12,6 +12,10 @@ def too_old(what: str) -> Unsupported:
     return Unsupported(f"{what}: the cluster ignores a part of this request; it needs the operator and CRDs of {OLDEST} or later")
 
 
+def cannot_copy(what: str) -> Unsupported:
+    return Unsupported(f"{what}: the cluster would not give the copy its source's restrictions; it needs an operator and CRDs after 0.8.0")
+
+
 def check(what: str, sent: Object, found: Object) -> None:
     """Raises Unsupported. `found` is any version of the set or claim that was created with the spec `sent`."""
     stored, status = found["spec"], found.get("status", {})
@@ -19,5 +23,8 @@ def check(what: str, sent: Object, found: Object) -> None:
     if condition(found).get("status") == "True":
         is_ignored |= "poolRef" in sent and restricts(sent) and "restricted" not in status
         is_ignored |= names_credentials(sent) and not (status.get("credentialsReplaced") or condition(found, "CredentialsReady"))
+    # A set that lacks its agent has a status.fromSnapshot before its first phase.
+    if "copyOf" in sent and "agent" not in stored and "phase" in status and "fromSnapshot" not in status:
+        raise cannot_copy(what)
     if is_ignored:
         raise too_old(what)

@@ -62,7 +62,7 @@ class NameTaken(ApiError):
 
 
 class FieldValueError(ApiError, ValueError):
-    """The client refused the value of a field before sending it. `status` is 422."""
+    """The client refused the value of a field before sending it, or the operator refused that of a copy. `status` is 422."""
 
 
 class FieldTypeError(ApiError, TypeError):

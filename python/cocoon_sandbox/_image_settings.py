@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable
 
 from ._api import Object
-from ._copies import CLAIM_RECORD
 from ._errors import ApiError
 from ._limits import ENVIRONMENT_BYTES_MAX
+from ._specs import CLAIM_RECORD
 
 RECORD_BYTES_MAX = 1 << 20  # CG_IMAGE_BYTES_MAX
 _NAME = re.compile(r"[ -<>-~]+")  # a node skips other variables

@@ -56,3 +56,9 @@ def query(selector: Selector | None) -> str:
 def of(found: Object) -> dict[str, str]:
     """Returns the labels of an object without those of Cocoon."""
     return {key: value for key, value in found["metadata"].get("labels", {}).items() if not _RESERVED.fullmatch(key)}
+
+
+def for_forks(labels: Object) -> dict[str, str]:
+    """Returns the annotation by which forks inherit those of the labels that a user gave."""
+    keys = [key for key in labels if not _RESERVED.fullmatch(key)]
+    return {"sandbox.cocoonstack.io/labels": ",".join(keys)} if keys else {}  # CC_KEY_INHERITED_LABELS

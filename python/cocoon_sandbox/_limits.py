@@ -13,7 +13,6 @@ MOUNTS_MAX = 16
 IDLE_SECONDS_MIN, IDLE_SECONDS_MAX = 10, 720 * 3600
 ENVIRONMENT_BYTES_MAX = 128 << 10  # of the file that a node writes in the guest
 SELECTOR_CHARS_MAX = 32 << 10  # it is part of a URL
-CLAIM_RECORD_BYTES_MAX = 64 << 10  # CC_CLAIM_RECORD_BYTES_MAX
 
 
 def check(what: str, value: Sized, most: int, unit: str, remedy: str = "") -> None:

@@ -11,10 +11,10 @@ from secrets import token_hex
 from . import _cluster_check, _names
 from ._api import GROUP, REQUEST_SECONDS, TRANSIENT, Api, Object, condition, describe, disturbance, wait_of
 from ._deadline import Deadline, DefaultTimeout, in_background
-from ._errors import ApiError, ConditionError, Disturbed, Error, Paused, SandboxGone, Unsupported
-from ._labels import MANAGED_BY, MANAGER
+from ._errors import ApiError, ConditionError, Disturbed, Error, FieldValueError, Paused, SandboxGone
+from ._labels import MANAGED_BY, MANAGER, for_forks
 from ._notices import ORDINARY, PROGRESS_SECONDS, TRANSFER, Wait, has_terminal
-from ._specs import CREATED_BY, FOR_FORK, inherited_lifecycle, maker, names_credentials
+from ._specs import COPY_WARNING, CREATED_BY, FOR_FORK, maker, names_credentials
 from ._summary import Summary, summary_of
 from ._values import Duration, object_name
 
@@ -24,13 +24,6 @@ STAGE_SECONDS = 3600  # a node prepares an image for this long, and some stages 
 RETRY_SECONDS = 0.5
 FRESH_SECONDS = 1  # no guest starts in so short a time after the deletion of its namesake
 WAKE_REQUEST = f"{GROUP}/wake-request"
-# As in cc_claim_reason_is_error(). Any other reason means "wait".
-ERROR_REASONS = frozenset({
-    "PoolNotFound", "InvalidClaim", "TemplateFailed", "GuestFailed", "SetDeleted", "UnsupportedGuest", "UnsupportedNode",
-    "IdentityNotConfirmed", "InvalidClaimRecord", "Forbidden", "SourceNotFound", "TooLarge", "CommandFailed",
-    "RegistryOpen"})
-# Reasons of a set's CredentialsReady that last until a user or an administrator acts.
-CREDENTIAL_ERRORS = frozenset({"Forbidden", "SecretNotFound", "InvalidSecret", "Unsupported"})
 # The API server's responses to an exec into a pod that is missing or not scheduled.
 NO_POD = (400, 404)
 LIFECYCLE = "vm.cocoonstack.io/lifecycle-"
@@ -191,13 +184,18 @@ class Objects:
 
     def begin_create(self, spec: Object, annotations: Object | None, labels: Object | None = None) -> concurrent.futures.Future[Object]:
         metadata = {"labels": {**(labels or {}), **({MANAGED_BY: MANAGER} if self.kind == SET else {})},
-                    "annotations": {CREATED_BY: maker(), **(annotations or {})}}
+                    "annotations": {CREATED_BY: maker(), **for_forks(labels or {}), **(annotations or {})}}
 
         def create() -> Object:
-            created = self.api.create(self.kind, self.name, spec, self._token, metadata)
-            self.uid = created["metadata"]["uid"]
-            self._sent = spec
-            _cluster_check.check(f"create {self.kind} {self.name} in namespace {self.api.namespace}", spec, created)
+            what = f"create {self.kind} {self.name} in namespace {self.api.namespace}"
+            try:
+                created = self.api.create(self.kind, self.name, spec, self._token, metadata)
+            except ApiError as error:
+                if "copyOf" in spec and "spec.agent" in str(error):  # only an older schema or policy demands it
+                    raise _cluster_check.cannot_copy(what) from None
+                raise
+            self.uid, self._sent = created["metadata"]["uid"], spec
+            _cluster_check.check(what, spec, created)
             return created
         return in_background(create)
 
@@ -239,13 +237,11 @@ class Objects:
             ready = _set_readiness(found) if self.kind == SET else condition(found)
             if is_new:
                 _cluster_check.check(deadline.what, self._sent, found)
-            if ready.get("reason") in ERROR_REASONS and not (has_state and ready["reason"] == "GuestFailed"):
-                raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
-            if is_new and has_state:
-                _check_space(condition(found, "Stalled") or condition(found, "Reconciling"), deadline)
-                _check_not_booted(found, deadline)
+            if (failed := _failure_of(found)) and not (has_state and failed["reason"] == "GuestFailed"):
+                text = f"{deadline.what}: {failed['reason']}: {failed['message']}"
+                raise FieldValueError(text, 422) if failed["reason"] == "InvalidCopy" else ConditionError(text, failed["reason"])
             if is_new:
-                return _has_credentials(found, deadline) and ready.get("status") == "True"
+                return ready.get("status") == "True" and _has_credentials(found)
             if not _is_usable(ready) and (self.kind == SET or ready.get("reason") == "Suspended"):
                 # A claim's status may be older than a resume, so only the set shows whether waiting is useless.
                 _check_not_paused(found if self.kind == SET else self.read(deadline, self.set_path), deadline)
@@ -255,7 +251,7 @@ class Objects:
         found = self.wait(first, is_done, deadline)
         if (credentials := condition(found, "CredentialsReady") or condition(found)).get("status") != "True":
             log.warning("%s: the sandbox runs without its credentials: %s", deadline.what, credentials.get("message"))
-        if is_new and (warning := found["status"].get("fork", {}).get("warning")):
+        if is_new and (warning := found["metadata"].get("annotations", {}).get(COPY_WARNING)):
             log.warning("%s: %s", deadline.what, warning)
         self.bind(found)
 
@@ -282,7 +278,9 @@ class Objects:
         def is_done(found: Object) -> bool:
             if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
                 self.read(deadline)
-            _check_space(condition(found), deadline)
+            # Nothing is lost with a fork, so its caller is not kept waiting for free space.
+            if condition(found).get("reason") == "DiskFull":
+                raise ConditionError(f"{deadline.what}: {describe(found)}", "DiskFull")
             status = found.get("status", {})
             return status.get("phase") in ("Ready", "Failed") or (may_be_local and "localCapture" in status)
 
@@ -310,13 +308,9 @@ class Objects:
             raise ConditionError(f"{deadline.what}: {describe(ended)}", condition(ended).get("reason", ""))
         return ended
 
-    def prepare_fork(self, name: str, ttl: int, deadline: Deadline, labels: Object | None = None) -> tuple[Object, Object]:
-        """Takes a snapshot of that name, and returns the spec and annotations of its fork."""
-        taken = self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"}, labels, may_be_local=True)
-        if not (template := taken["status"].get("forkTemplate")):
-            raise Unsupported(f"{deadline.what}: the snapshot has no status.forkTemplate, so the fork would lack its "
-                              "source's restrictions; that needs a spec of less than 384 KiB")
-        return {**template["spec"], **inherited_lifecycle(self.read(deadline))}, template["metadata"].get("annotations", {})
+    def prepare_fork(self, name: str, ttl: int, deadline: Deadline, labels: Object | None = None) -> Object:
+        """Returns a new snapshot of that name, whose copies inherit this sandbox's time limit and labels."""
+        return self.snapshot(name, True, ttl, deadline, {FOR_FORK: "true"}, labels, may_be_local=True)
 
     def history(self) -> object:
         """A value that changes when the guest loses state or is rolled back. If that is unknown, it equals no other."""
@@ -397,18 +391,15 @@ def wake_request() -> Object:
     return {"metadata": {"annotations": {WAKE_REQUEST: random_name("python")}}}
 
 
+def _failure_of(found: Object) -> Object:
+    """The condition by which the operator says that waiting for a claim or set is useless, or {}."""
+    failed, generation = condition(found, "Failed"), found["metadata"].get("generation")
+    return failed if failed.get("status") == "True" and failed.get("observedGeneration", generation) == generation else {}
+
+
 def _set_readiness(found: Object) -> Object:
     """The condition Ready that a claim of this set would have."""
-    agent, origin = found["spec"]["agent"], found.get("status", {}).get("fromSnapshot", {})
-    if origin.get("phase") == "Failed":
-        return {"reason": "TemplateFailed", "message": origin.get("message")}
-    if (waiting := condition(found, "Reconciling")).get("reason") == "RegistryOpen":
-        return {"reason": "RegistryOpen", "message": waiting.get("message")}
-    if condition(found, "Stalled") or waiting.get("reason") == "PodFailed":
-        return {"reason": "GuestFailed", "message": describe(found)}
-    # A guest is not Ready without its variables, so their error comes first.
-    if (delivered := condition(found, "EnvironmentDelivered")).get("reason") in ERROR_REASONS:
-        return delivered
+    agent, delivered = found["spec"].get("agent", {}), condition(found, "EnvironmentDelivered")
     # The variables that a fork has from a claim are not in its spec.
     has_variables = agent.get("env") or agent.get("envFrom") or delivered
     needs_variables = condition(found).get("status") == "True" and has_variables
@@ -424,36 +415,14 @@ def _check_not_paused(found_set: Object, deadline: Deadline) -> None:
         raise Paused(f"{deadline.what}: the sandbox has expired before the guest was ready; call extend()")
 
 
-def _check_space(shown: Object, deadline: Deadline) -> None:
-    """For a condition of a fork's snapshot or set. Nothing is lost with a fork, so its caller is not kept waiting for free space."""
-    if shown.get("reason") == "DiskFull":
-        raise ConditionError(f"{deadline.what}: DiskFull: {shown.get('message')}", "DiskFull")
-
-
-def _check_not_booted(fork: Object, deadline: Deadline) -> None:
-    """A node boots a VM that has stopped from its disk, also one that is not ready yet."""
-    for loss in fork.get("status", {}).get("stateLosses", []):
-        if loss.get("cause") == "VMStopped":
-            raise ConditionError(f"{deadline.what}: the copy lost its source's memory before it was ready: "
-                                 f"{loss.get('message')}; try again", "VMStopped")
-
-
 def _is_usable(ready: Object) -> bool:
     return ready.get("status") == "True" or ready.get("reason") == "CredentialsNotReady"
 
 
-def _has_credentials(found: Object, deadline: Deadline) -> bool:
-    """Whether those that a claim or set names are in force. Raises if waiting is useless."""
-    if not names_credentials(found["spec"]):
-        return True
-    if condition(found).get("status") != "True":
-        return False
-    if found["status"].get("credentialsReplaced"):
-        return True
-    ready = condition(found, "CredentialsReady")
-    if ready.get("reason") in CREDENTIAL_ERRORS:
-        raise ConditionError(f"{deadline.what}: {ready['reason']}: {ready.get('message')}", ready["reason"])
-    return ready.get("status") == "True"
+def _has_credentials(found: Object) -> bool:
+    """Whether those that a claim or set names are in force."""
+    return bool(not names_credentials(found["spec"]) or found["status"].get("credentialsReplaced")
+                or condition(found, "CredentialsReady").get("status") == "True")
 
 
 def _has_guest(claim: Object) -> bool:
@@ -487,8 +456,8 @@ def find(api: Api, name: str, kind: str | None, deadline: Deadline) -> Objects:
     claim, alone, hint = Objects(api, CLAIM, name), Objects(api, SET, name), ""
 
     def is_done(found: Object) -> bool:
-        if not _has_guest(found) and (reason := condition(found).get("reason")) in ERROR_REASONS:
-            raise ConditionError(f"{deadline.what}: {describe(found)}", reason)
+        if not _has_guest(found) and (failed := _failure_of(found)):
+            raise ConditionError(f"{deadline.what}: {describe(found)}", failed["reason"])
         return _has_guest(found)
     # A user of claims need not have the right to read sets.
     found = None if kind == CLAIM else _look_up(alone, deadline, (404,) if kind else (403, 404))

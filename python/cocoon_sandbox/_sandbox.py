@@ -387,24 +387,26 @@ class Sandbox:
 
     @overload
     def fork(self, count: None = None, *, name: str | None = None, labels: Variables | None = None,
-             timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
+             accept_missing_policies: bool = False, timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
 
     @overload
     def fork(self, count: int, *, name: str | None = None, labels: Variables | None = None,
-             timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
+             accept_missing_policies: bool = False, timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
 
     def fork(self, count: int | None = None, *, name: str | None = None, labels: Variables | None = None,
+             accept_missing_policies: bool = False,
              timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
         """A new sandbox with a copy of this one's memory and disk, including its secrets, and with its variables,
-        pod labels, domain list and time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
-        Running programs continue in both, but only this one reports on them. `name` and `labels` are as for claim(), and
-        this sandbox's `labels` are not inherited.
+        labels, pod labels, domain list and time limits. Running programs continue in both, but only this one reports on
+        them. `name` and `labels` are as for claim(). If a NetworkPolicy selects this sandbox and would miss the fork,
+        the call raises ConditionError, unless `accept_missing_policies` is set.
 
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         They are named NAME-1, NAME-2 and so on. After an error or interrupt, all of them are deleted.
 
         A fork usually runs on its source's host; see docs/reference/snapshots.md#forks-from-a-local-capture."""
-        made: Any = run_blocking(self.aio.fork(count, name=name, labels=labels, timeout=timeout))
+        made: Any = run_blocking(self.aio.fork(count, name=name, labels=labels,
+                                               accept_missing_policies=accept_missing_policies, timeout=timeout))
         return Sandbox(made) if isinstance(made, aio.Sandbox) else [Sandbox(each) for each in made]
 
     def extend(self, until: Moment, *, timeout: Duration | None = TIMEOUT) -> datetime.datetime:
@@ -451,7 +453,7 @@ def create(image: str | None = None, *, name: str | None = None, labels: Variabl
            timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
            sessions: bool | None = None, credentials: Mapping[str, str] | None = None, domains: Names = None,
            snapshot: str | Snapshot | None = None, idle: Duration | None = None,
-           mounts: Mapping[str, str] | None = None) -> Sandbox:
+           mounts: Mapping[str, str] | None = None, accept_missing_policies: bool = False) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory`
     and the disk's `storage` are sizes such as "4Gi" or "4GB". After `idle` without use, such as "10m", the guest is
     suspended until the next call. `spec` has further fields of the set's spec. The sandbox admits no connection over
@@ -466,7 +468,8 @@ def create(image: str | None = None, *, name: str | None = None, labels: Variabl
     With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
     pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
-    credentials. A build passes on no credential or Secret. See docs/reference/snapshots.md#what-a-fork-inherits.
+    credentials. A build passes on no credential or Secret. `accept_missing_policies` is as for Sandbox.fork().
+    See docs/reference/snapshots.md#what-a-fork-inherits.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/guests.md#images."""
@@ -474,7 +477,8 @@ def create(image: str | None = None, *, name: str | None = None, labels: Variabl
                                    env=env, secrets=secrets, config_maps=config_maps, pod_labels=pod_labels,
                                    shutdown_time=shutdown_time, timeout=timeout, namespace=namespace,
                                    api_client=api_client, sessions=sessions, credentials=credentials, domains=domains,
-                                   snapshot=snapshot, idle=idle, mounts=mounts))
+                                   snapshot=snapshot, idle=idle, mounts=mounts,
+                                   accept_missing_policies=accept_missing_policies))
     return Sandbox(made)
 
 

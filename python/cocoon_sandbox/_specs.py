@@ -10,13 +10,15 @@ import socket
 from collections.abc import Mapping, Sequence, Set
 
 from . import _limits, _values
-from ._api import Object
+from ._api import GROUP, Object
 from ._errors import validating_fields
 from ._values import Duration, Moment, Variables
 
 CREATED_BY, CREATED_BY_MAX = "client.cocoonstack.io/created-by", 128
 SOURCE, SOURCE_MAX = "client.cocoonstack.io/source", len("snapshot/") + _limits.NAME_CHARS_MAX
 FOR_FORK = "client.cocoonstack.io/for-fork"  # CC_KEY_FOR_FORK
+CLAIM_RECORD = f"{GROUP}/claim-record"  # CC_KEY_CLAIM_RECORD
+COPY_WARNING = "sandbox.cocoonstack.io/copy-warning"  # CC_KEY_COPY_WARNING
 # The spec of a set that boots an image, before any option. The plugin embeds the same file.
 _DEFAULTS = importlib.resources.files(__name__).joinpath("sandbox.json").read_bytes()
 Names = str | Sequence[str] | None
@@ -174,11 +176,10 @@ def lifecycle(kind: str, shutdown_time: Moment | None) -> Object:
                           **({"shutdownPolicy": "Delete"} if kind == "CocoonSet" else {})}}
 
 
-def inherited_lifecycle(source: Object) -> Object:
-    """For the fork of a live claim or set."""
-    if not (end := shutdown_time_of(source)):
-        return {}
-    return {"lifecycle": {"shutdownPolicy": "Delete", **source["spec"]["lifecycle"], "shutdownTime": end.isoformat()}}
+def copy_of(snapshot: str, added: Object | None = None, secrets: Mapping[str, str] | None = None, accepts: bool = False) -> Object:
+    """The spec of a set that the operator completes. `added` is from variables(), and `secrets` from credentials()."""
+    return without_empty({"copyOf": without_empty({"snapshotName": snapshot, **(added or {}), "credentials": secrets}),
+                          "acceptMissingPolicies": bool(accepts)})
 
 
 def time_of(text: str | None) -> datetime.datetime | None:

@@ -16,7 +16,7 @@ from typing import overload
 
 from kubernetes.client import ApiClient
 
-from . import _copies, _domains, _labels, _limits, _names, _objects, _reboot, _restore, _snapshots, _specs, _values
+from . import _domains, _labels, _limits, _names, _objects, _reboot, _restore, _snapshots, _specs, _values
 from ._api import Api, Object
 from ._build.builder import agent_settings
 from ._build.job import Choices, Job
@@ -176,18 +176,18 @@ class Sandbox(Programs, Cells, Files, Exports):
 
     @overload
     async def fork(self, count: None = None, *, name: str | None = None, labels: Variables | None = None,
-                   timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
+                   accept_missing_policies: bool = False, timeout: Duration | None = TIMEOUT) -> "Sandbox": ...
 
     @overload
     async def fork(self, count: int, *, name: str | None = None, labels: Variables | None = None,
-                   timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
+                   accept_missing_policies: bool = False, timeout: Duration | None = TIMEOUT) -> "builtins.list[Sandbox]": ...
 
     async def fork(self, count: int | None = None, *, name: str | None = None, labels: Variables | None = None,
-                   timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
+                   accept_missing_policies: bool = False, timeout: Duration | None = TIMEOUT) -> "Sandbox | builtins.list[Sandbox]":
         """A new sandbox with a copy of this one's memory and disk, including its secrets, and with its variables,
-        pod labels, domain list and time limits. Logs a warning if a NetworkPolicy selects this sandbox and not the fork.
-        Running programs continue in both, but only this one reports on them. `name` and `labels` are as for claim(), and
-        this sandbox's `labels` are not inherited.
+        labels, pod labels, domain list and time limits. Running programs continue in both, but only this one reports on
+        them. `name` and `labels` are as for claim(). If a NetworkPolicy selects this sandbox and would miss the fork,
+        the call raises ConditionError, unless `accept_missing_policies` is set.
 
         With `count`, from 1 to 1000, it returns a list of that many forks of one snapshot, which start concurrently.
         They are named NAME-1, NAME-2 and so on. After an error or interrupt, all of them are deleted.
@@ -206,16 +206,17 @@ class Sandbox(Programs, Cells, Files, Exports):
         def discard_snapshot() -> None:
             source.discard(f"cocoonsnapshots/{snapshot}")
 
-        def prepare() -> tuple[Object, Object]:
+        def prepare() -> None:
             if source.kind == SET and source.read(deadline).get("status", {}).get("suspendReason") == "Expired":
                 raise Paused(f"{deadline.what}: the sandbox has expired, and so would its fork; call extend()")
             for copy in copies if name else ():
                 copy.await_free_name(deadline)
             # With the forks' labels, another process finds the snapshot if this one dies.
-            return source.prepare_fork(snapshot, ttl, deadline, marks)
+            source.prepare_fork(snapshot, ttl, deadline, marks)
         try:
-            spec, annotations = await offload(prepare, deadline)
-            await _create(copies, spec, deadline, marks, bool(name), {**annotations, _specs.SOURCE: self.name}, discard_snapshot)
+            await offload(prepare, deadline)
+            await _create(copies, _specs.copy_of(snapshot, accepts=accept_missing_policies), deadline, marks, bool(name),
+                          {_specs.SOURCE: self.name}, discard_snapshot)
         except BaseException:
             await complete(discard_snapshot)
             raise
@@ -263,7 +264,7 @@ async def _create(wanted: Sequence[Objects], spec: Object, deadline: Deadline, l
         for objects in wanted if are_names_chosen else ():
             objects.check_only_holder(deadline)
         for objects, creating in begun.items():
-            objects.await_ready(creating.result(), deadline, has_state="fromSnapshot" in spec)
+            objects.await_ready(creating.result(), deadline)
 
     def undo_all() -> None:
         for objects, creating in begun.items():
@@ -330,7 +331,7 @@ async def create(image: str | None = None, *, name: str | None = None, labels: V
                  timeout: Duration | None = TIMEOUT, namespace: str | None = None, api_client: ApiClient | None = None,
                  sessions: bool | None = None, credentials: Mapping[str, str] | None = None,
                  domains: Names = None, snapshot: str | Snapshot | None = None, idle: Duration | None = None,
-                 mounts: Mapping[str, str] | None = None) -> Sandbox:
+                 mounts: Mapping[str, str] | None = None, accept_missing_policies: bool = False) -> Sandbox:
     """Boots a container image in a CocoonSet of its own, without a pool. `cpu` is a number such as 2, and `memory`
     and the disk's `storage` are sizes such as "4Gi" or "4GB". After `idle` without use, such as "10m", the guest is
     suspended until the next call. `spec` has further fields of the set's spec. The sandbox admits no connection over
@@ -345,7 +346,8 @@ async def create(image: str | None = None, *, name: str | None = None, labels: V
     With `snapshot` instead of `image`, it starts a copy of that snapshot or named build. The copy has its size,
     pod labels, variables and restrictions, so `cpu`, `memory`, `storage`, `mounts` and `spec` are refused. `env`, `secrets`,
     `config_maps`, `pod_labels` and `credentials` add to the snapshot's, and `domains` replaces its list and
-    credentials. A build passes on no credential or Secret. See docs/reference/snapshots.md#what-a-fork-inherits.
+    credentials. A build passes on no credential or Secret. `accept_missing_policies` is as for Sandbox.fork().
+    See docs/reference/snapshots.md#what-a-fork-inherits.
 
     Root's password is locked. Set `shutdown_time`, or a client that is killed leaves the sandbox running. See
     docs/reference/guests.md#images."""
@@ -364,13 +366,15 @@ async def create(image: str | None = None, *, name: str | None = None, labels: V
                          "sandbox with reboot()")
     if mounts:
         raise ValueError("a snapshot has its own mounts, because its guest has booted with them; pass mounts to build() instead")
-    added = _copies.Additions(_specs.variables(env, secrets, config_maps), _specs.labels(pod_labels),
-                              _specs.credentials(credentials), _specs.egress(domains), _specs.idle(idle))
+    added, keys = _specs.variables(env, secrets, config_maps), _specs.credentials(credentials)
+    own = {**_specs.egress(domains), **_specs.idle(idle), **ending,
+           **({"podMetadata": {"labels": _specs.labels(pod_labels)}} if pod_labels else {})}
     source = _snapshots.name_of(snapshot)
     objects = Objects(await _connect(api_client, namespace), SET, chosen)
     deadline = objects.deadline(f"start from cocoonsnapshots/{source}", timeout)
-    whole, annotations = _copies.manifest_of(await offload(lambda: _snapshots.find(objects.api, source, deadline), deadline), added)
-    await _create_one(objects, {**whole, **ending}, deadline, marks, bool(name), annotations)
+    source = (await offload(lambda: _snapshots.find(objects.api, source, deadline), deadline))["metadata"]["name"]
+    await _create_one(objects, {**_specs.copy_of(source, added, keys, accept_missing_policies), **own}, deadline, marks, bool(name),
+                      {_specs.SOURCE: f"snapshot/{source}"})
     return Sandbox(objects, has_sessions, is_own=True)
 
 

@@ -297,6 +297,10 @@ class Case:
                 if event["type"] == "Warning" and event["reason"] == reason]
 
     # --- waiting and checking ---------------------------------------------------------------------------------------
+    def await_spec(self, name):
+        """That of a set with copyOf, once the operator has completed it."""
+        return wait(f"{name} has its spec", PATIENCE, lambda: "agent" in (spec := self.cocoonset(name)["spec"]) and spec, 0.2)
+
     def await_phase(self, phase, name="demo"):
         def is_reached(found):
             self.watch.check()

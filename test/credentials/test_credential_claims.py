@@ -38,8 +38,8 @@ def forks_keep_the_replacement(case):
     for name, flags in (("own", []), ("other", [f"--credential={API}=other"])):
         plugin(user, "fork", snapshot, name, "--wait", *flags)
         expect(f"the plugin's fork with {flags}", lab.guest(name).ask(), keys[name])
-    for flag, words in ((f"{RELAYED}=own", "no credential for"), (f"{API}=missing", "runs without its credentials")):
-        expect_in("the plugin's error", words, plugin(user, "fork", snapshot, "bad", "--wait", "--credential", flag, status=1))
+    for name, flag, words in (("wide", "unlisted.org=own", "does not allow"), ("bad", f"{API}=missing", "runs without its credentials")):
+        expect_in("the plugin's error", words, plugin(user, "fork", snapshot, name, "--wait", "--credential", flag, status=1))
 
 
 def snapshots_grant_nothing(case):

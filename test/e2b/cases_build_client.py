@@ -16,7 +16,7 @@ from unittest import mock
 import cocoon_sandbox
 import kubernetes
 from cases_envd import raised
-from cocoon_sandbox import BuildError, _copies
+from cocoon_sandbox import BuildError
 from cocoon_sandbox._build import job, kept, renewal
 from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
@@ -133,22 +133,6 @@ def settings_are_planned(case):
     raised(BuildError, "'' is not a signal", Recipe, *of_the_image, {"a": Image()})
     expect("the ranges in an export", sorted(image_settings(b"port=1/tcp\0port=3-5/tcp\0port=2-4/tcp\0port=4-5/udp\0", {})["ExposedPorts"]),
            ["1/tcp", "2/tcp", "3/tcp", "4/tcp", "4/udp", "5/tcp", "5/udp"])
-
-
-def copies_of_a_build_name_no_secret(case):
-    """As a kept step, and a build of 0.8.0, have them in their templates."""
-    public = {"env": [{"name": "A", "value": "a"}], "envFrom": [{"configMapRef": {"name": "map"}}]}
-    spec = {"agent": {"env": [*public["env"], {"name": "B", "valueFrom": {"secretKeyRef": {"name": "s", "key": "B"}}}],
-                      "envFrom": [{"secretRef": {"name": "s"}}, *public["envFrom"]]},
-            "egress": {"domains": [{"name": "a.org", "credential": {"secretName": "build"}}]}}
-
-    def copy(label, **credentials):
-        snapshot = {"metadata": {"name": "s", "labels": {label: "1"}}, "status": {"phase": "Ready", "forkTemplate": {"metadata": {}, "spec": spec}}}
-        return _copies.manifest_of(snapshot, _copies.Additions({}, {}, credentials, {}, {}))[0]
-    for label in (job.DIGEST, kept.STEP):
-        expect(label, copy(label), {"agent": public, "egress": {"domains": [{"name": "a.org"}]}})
-    expect("with its own", copy(job.DIGEST, **{"a.org": "own"})["egress"]["domains"], [{"name": "a.org", "credential": {"secretName": "own"}}])
-    expect("the copy of another snapshot", copy("other"), spec)
 
 
 def the_client_builds_and_reuses(case):
@@ -432,6 +416,6 @@ def an_old_node_is_refused_before_the_steps(case):
     expect("steps in the log", [line for line in log if line.startswith("[")], [])
 
 
-QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed, settings_are_planned, copies_of_a_build_name_no_secret]
+QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed, settings_are_planned]
 CASES = [*QUICK, the_client_builds_and_reuses, a_lost_guest_ends_its_build]
 REAL = [builds_equal_buildahs, a_build_keeps_its_server, sandboxes_start_the_dockerfiles_program, an_old_node_is_refused_before_the_steps]

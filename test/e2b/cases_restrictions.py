@@ -63,7 +63,7 @@ def options_and_tokens_are_fuzzed(_case):
     for _ in range(3000):
         with contextlib.suppress(Refusal):
             wanted = options.parse(options.Create, changed(body).encode())
-            manifest = specs.set_from({"spec": {"agent": {}}}, specs.allowed_names(wanted), wanted.env_vars)
+            manifest = specs.set_from({"agent": {}}, specs.allowed_names(wanted), wanted.env_vars)
             expect("it is still restricted", "egress" in manifest.spec, True)
         with contextlib.suppress(Refusal):
             tokens.grant_of(changed(token))
@@ -118,7 +118,7 @@ def a_copy_outside_a_policy_gets_no_pod(case):
                 "spec": {"podSelector": {"matchLabels": labels}, "policyTypes": ["Egress"]}})
     expect_in("a fork that a policy would miss", "by-name", str(selected.fork()[0]))
     kept, = {found["metadata"]["name"] for found in case.api.get(case.sets)["items"]} - running
-    case.await_phase("Suspended", kept)
+    case.await_phase("Pending", kept)
     body = {"templateID": selected.create_snapshot().snapshot_id}
     expect_response(tenant.rest("POST", "/sandboxes", body), 409, "by-name")
     wait("the refused copy is deleted", PATIENCE, lambda: len(case.api.get(case.sets)["items"]) == 3)
@@ -130,7 +130,7 @@ def a_copy_outside_a_policy_gets_no_pod(case):
 def credentials_stay_with_their_names(_case):
     keyed = {"name": NAMES[0], "ports": [443], "credential": {"secretName": "key"}}
     wildcard, below = {"name": "*.example.com", "ports": [443]}, [f"*.{NAMES[0]}", f"x.{NAMES[0]}", NAMES[1]]
-    template = {"spec": {"egress": {"domains": [wildcard, keyed]}}}
+    template = {"egress": {"domains": [wildcard, keyed]}}
     for names, domains in ((None, [wildcard, keyed]), ([], []), (NAMES[:1], [keyed]),
                            (["*.example.com"], [wildcard, keyed]), (["*.example.com", NAMES[0]], [wildcard, keyed]),
                            (below, [{"name": name, "ports": [443]} for name in below])):
@@ -145,11 +145,11 @@ def others_snapshots_bring_no_secret(_case):
         return {"metadata": {"name": "a", "labels": labels}, "status": {"phase": "Ready", "forkTemplate": template}}
     for template in ({"spec": {"egress": {"domains": [{"name": NAMES[0], "credential": {"secretName": "key"}}]}}},
                      *({"spec": {"agent": each}} for each in sources),
-                     *({"spec": {}, "metadata": {"annotations": {specs.CLAIM_RECORD: json.dumps(each)}}} for each in sources)):
+                     *({"spec": {}, "metadata": {"annotations": {"cocoonset.cocoonstack.io/claim-record": json.dumps(each)}}} for each in sources)):
         raised(Refusal, "no SDK has taken it", snapshots.template_of, snapshot_of(template))
-        expect("an SDK's snapshot", snapshots.template_of(snapshot_of(template, **{records.ID_LABEL: "id"})), template)
+        expect("an SDK's snapshot", snapshots.template_of(snapshot_of(template, **{records.ID_LABEL: "id"}))["copyOf"], {"snapshotName": "a"})
     harmless = {"spec": {"agent": {"env": [{"name": "secretRef", "value": '{"secretRef": 1}'}]}}}
-    expect("a snapshot without a Secret", snapshots.template_of(snapshot_of(harmless)), harmless)
+    expect("a snapshot without a Secret", snapshots.template_of(snapshot_of(harmless)), {"copyOf": {"snapshotName": "a"}})
 
 
 QUICK = [unsupported_is_refused, options_and_tokens_are_fuzzed, credentials_stay_with_their_names,

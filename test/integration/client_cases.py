@@ -131,7 +131,10 @@ def package(_):
     expect_in("its README", 'with claim("python")', importlib.metadata.metadata("cocoon-sandbox")["Description"])
     expect("the blocking calls are those of aio", subprocess.call([REPO / "hack/python-blocking", "--check"]), 0)
     rows = re.findall(r"^\| (.*) \| fail \|", (REPO / "docs/reference/conditions.md").read_text(), re.M)
-    expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(re.findall(r"\w+", " ".join(rows))))
+    source = "".join((REPO / f"libcocoon-common/api/cocoonclaim.{kind}").read_text() for kind in "hc")
+    macros = dict(re.findall(r'#define (\w+) "(\w+)"', source))
+    errors = {macros.get(word, word) for word in re.findall(r"\w+", re.search(r"errors\[\] = \{(.*?)\}", source, re.S)[1])}
+    expect("the reasons for which a claim has the condition Failed", errors, set(re.findall(r"\w+", " ".join(rows))))
 
 
 def commands(case, sessions=True):

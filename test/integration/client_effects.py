@@ -8,7 +8,6 @@ import logging.handlers
 import re
 import signal
 import sys
-from unittest import mock
 
 import yaml
 from client_cases import PATIENCE, REPO, expect, expect_in, raised, sh, start, wait
@@ -136,35 +135,14 @@ def copies_take_their_own_values(case):
             expect(f"the client's copy of {name}", seen(copy.pod_name), wanted)
         plugin(user, "fork", name, f"of-{name}", "--secret=keys", "--configmap=map", "-e", "D=new", "--pod-label=run=exp1")
         expect(f"the plugin's copy of {name}", seen(f"of-{name}-0"), wanted)
-        raised(ValueError, "keeps the snapshot's label tier=one", create, pod_labels={"tier": "two"}, **options)
+        raised(ValueError, "keeps its source's label tier=one", create, pod_labels={"tier": "two"}, **options)
         expect_in("a changed label", "keeps its source's label tier=one", plugin(user, "fork", name, "no", "--pod-label=tier=two", status=1))
+        plugin(user, "delete", "no")
     raised(ValueError, "its own image, size and spec", create, spec={"denyIngress": False}, **options)
     expect_in("a missing Secret", "runs without its variables", plugin(user, "fork", "alone", "lacking", "--secret=absent", status=1))
     plugin(user, "suspend", "lacking")
     expect_in("its resume", "runs without its variables", plugin(user, "resume", "lacking", status=1))
     raised(ConditionError, "SourceNotFound", create, secrets="absent", timeout=PATIENCE, **options)
-
-
-def copies_keep_their_restrictions(_):
-    def spec_of(source, **options):
-        """What create() sends for a snapshot of a set with these fields, or else its error."""
-        api = mock.Mock(namespace="n", **{"create.side_effect": ApiError("sent", 400)})
-        api.get.return_value = {"metadata": {"name": "s"}, "status": {"phase": "Ready", "forkTemplate": {
-            "metadata": {}, "spec": {"agent": {}, "denyIngress": True, **source}}}}
-        with mock.patch("cocoon_sandbox.aio.Api", return_value=api):
-            error = raised(ApiError, "", create, snapshot="s", credentials={"api.example.com": "own"}, **options)
-        if not api.create.called:
-            return str(error)
-        spec = api.create.call_args.args[2]
-        return spec["denyIngress"], spec["egress"]["domains"]
-    own = {"name": "api.example.com", "credential": {"secretName": "own"}}
-    other, wildcard = {"name": "other.example.com", "credential": {"secretName": "other"}}, {"name": "*.example.com"}
-    expect("without a list", spec_of({}), (True, [own]))
-    expect("a replacement", spec_of({"egress": {"domains": [{**other, "name": own["name"]}, other]}}), (True, [own, other]))
-    expect("under a wildcard", spec_of({"egress": {"domains": [wildcard]}}), (True, [wildcard, own]))
-    expect("with a new list", spec_of({"egress": {}}, domains=[own["name"]]), (True, [own]))
-    for egress in ({}, {"domains": []}, {"domains": [other]}, {"domains": [{**wildcard, "ports": [80]}]}):
-        expect_in("the refusal", "does not allow api.example.com", spec_of({"egress": egress}))
 
 
 def same_sandboxes_as_the_plugin(case):
@@ -249,4 +227,4 @@ def limits_are_those_of_the_crds(_):
 CASES = [plugin_waits, sizes_in_the_plugin, copies_take_their_own_values, same_sandboxes_as_the_plugin, with_deletes_only_its_own,
          characters_between_reads, limits_are_checked_first, limits_are_those_of_the_crds]
 # These stop the operator, or patch the client.
-ALONE = [interrupted_plugin_says_what_continues, interrupted_client_says_what_continues, copies_keep_their_restrictions]
+ALONE = [interrupted_plugin_says_what_continues, interrupted_client_says_what_continues]

@@ -13,7 +13,7 @@ from unittest import mock
 from client_cases import MIB, PATIENCE, expect, raised, start
 from cocoon_sandbox import ApiError, Change, Error, OutputTooLarge, Unsupported, attach
 from cocoon_sandbox._changes import parse_changes
-from cocoon_sandbox._copies import CLAIM_RECORD
+from cocoon_sandbox._specs import CLAIM_RECORD
 from cocoon_sandbox._image_archive import ImageArchive
 from cocoon_sandbox._image_settings import image_settings, public_variables
 from cocoon_sandbox._protocol import EXIT, HELLO, OPEN, RANGES, frame

@@ -3,18 +3,16 @@ import concurrent.futures
 import contextlib
 import datetime
 import json
-import logging
-import logging.handlers
 import sys
 
 from client_cases import PATIENCE, expect, expect_in, prepare, raised, start, wait
-from cocoon_sandbox import ApiError, ConditionError, Paused, Unsupported, sandboxes
+from cocoon_sandbox import ApiError, ConditionError, Paused, Unsupported, attach, claim, create, sandboxes
 from cocoon_sandbox._api import wait_of
 
 from cases import SET, History, cocoonset, run_suite
 from claims import claims_of, cocoonclaim, cocoonpool, fill_pool, take
 from cluster import enter_namespace
-from tenants import TenantCluster, attempt
+from tenants import TenantCluster, account_with_rules, attempt
 from test_guest_sizes import operator_of_0_4
 
 FAMILY = SET + "family"
@@ -95,7 +93,7 @@ def several_at_once(case):
         connections.request = spoil_the_third
         spoiled = '"fork-', '"FORK-'
         raised(ApiError, "FORK-", box.fork, 4)
-        spoiled = '"template"}', '"template"}, {"name": "B", "valueFrom": {"secretKeyRef": {"name": "no", "key": "k"}}}'
+        spoiled = '"snapshotName"', '"envFrom": [{"secretRef": {"name": "no"}}], "snapshotName"'
         raised(ConditionError, "SourceNotFound", box.fork, 3)
         expect("what is left", (len(made), [left.name for left in sandboxes(**user.access)]), (6, [box.name]))
         wait("the snapshots are deleted", PATIENCE, lambda: not case.api.must("GET", case.snapshots)["items"])
@@ -133,35 +131,75 @@ def by_the_plugin(case):
     expect("the toolbox has the claim's label", "tier" in case.pods()["copy-shell"]["metadata"]["labels"], False)
 
 
+def limit_and_labels(case):
+    """Labels that no client gave may mean that a tool owns the sandbox."""
+    user = start(case, replicas=0)
+    plugin(user, "create", "job", "--pool=pool", "--ttl=2h", "--label=run=1")
+    case.api.merge(f"{claims_of(case)}/job", {"metadata": {"labels": {"app.kubernetes.io/instance": "argo"}}})
+    end = case.api.get(f"{claims_of(case)}/job")["spec"]["lifecycle"]
+    expect_in("the notice", f"try will be deleted at {end['shutdownTime']}", plugin(user, "fork", "job", "try", "--label=try=1"))
+    second = attach("try", **user.access).fork(name="second")
+    for name in ("try", "second"):
+        expect(f"the limit of {name}", case.cocoonset(name)["spec"]["lifecycle"], {**end, "shutdownPolicy": "Delete"})
+    expect("its labels", second.refresh().labels, {"run": "1", "try": "1"})
+    with create(snapshot=second.snapshot("saved"), **user.access) as copy:
+        expect("a copy of a named snapshot", (copy.refresh().labels, case.cocoonset(copy.name)["spec"].get("lifecycle")), ({}, None))
+    plugin(user, "delete", "-l", "run=1")
+    expect("what is left", sandboxes(**user.access), [])
+
+
+def admission_judges_copies(case):
+    user = start(case, replicas=0)
+    with user.claim(secrets=["keys"]) as box:
+        box.snapshot("saved")
+    request = {**cocoonset("copy"), "spec": {"copyOf": {"snapshotName": "saved"}}}
+    writer = account_with_rules(case, "writer", {"apiGroups": [SET[:-1]], "resources": ["cocoonsets"], "verbs": ["create"]})
+    expect_in("without the right to get it", "may not get", attempt(writer, "POST", case.sets, request)[1]["message"])
+    user.api.must("POST", case.sets, request)
+    case.await_spec("copy")
+    expect_in("the refusal", "agent cannot be removed", attempt(user, "PATCH", f"{case.sets}/copy", {"spec": {"agent": None}})[1]["message"])
+    warning = {"metadata": {"annotations": {"sandbox.cocoonstack.io/copy-warning": "x"}}}
+    expect("a user writes the warning", attempt(user, "PATCH", f"{case.sets}/copy", warning)[0], 403)
+    invalid = {"snapshotName": "saved", "env": [{"name": "A=B"}]}
+    user.api.must("POST", case.sets, {**cocoonset("bad"), "spec": {"copyOf": invalid}})
+    case.await_condition("InvalidCopy", "spec.agent.env", name="bad")
+
+
 def from_snapshot_alone(case):
     user = start(case, **POOL)
     select(case, "by-tier", {"tier": "one"})
     with user.claim(**CLAIM) as box:
         box.snapshot("saved")
-        fill_pool(case, cocoonpool(case, "second", {"fromSnapshot": "saved"}))
-        case.start(cocoonset("alone", fromSnapshot="saved"))
-        for name in ("alone", take(case, "other", pool="second")["setName"]):
-            expect("what it inherits", inherited(case, name), (None, "", name, None))
-        expect_in("the event", "CocoonSet alone is outside", case.await_warning("NetworkPolicyNotInherited"))
-        expect("events", len(case.warnings("NetworkPolicyNotInherited")), 1)
-        forged = cocoonclaim("forged", podLabels={FAMILY: box.set_name})
-        expect("a claim that names a family", attempt(user, "POST", claims_of(case), forged)[0], 422)
+    case.await_deleted(box.set_name)
+    case.apply(cocoonpool(case, "held", {"fromSnapshot": "saved"}, replicas=0))
+    raised(ConditionError, "by-tier", claim, "held", **user.access)
+    accepting = {"fromSnapshot": "saved", "acceptMissingPolicies": True}
+    fill_pool(case, cocoonpool(case, "second", accepting))
+    case.start(cocoonset("alone", **accepting))
+    for name in ("alone", take(case, "other", pool="second")["setName"]):
+        expect("what it inherits", inherited(case, name), (None, "", name, None))
+    forged = cocoonclaim("forged", podLabels={FAMILY: box.set_name})
+    expect("a claim that names a family", attempt(user, "POST", claims_of(case), forged)[0], 422)
 
 
 def left_policies(case):
-    user, log = start(case), logging.handlers.BufferingHandler(1000)
-    logging.getLogger("cocoon_sandbox").addHandler(log)
+    user = start(case)
     with user.claim() as box:
         select(case, "by-family", {FAMILY: box.set_name})
         select(case, "by-name", {SET + "name": box.set_name})
         select(case, "of-another", {SET + "name": "another"})
         words = f"select its source: by-name; select on the label {FAMILY}={box.set_name}"
-        with box.fork():
-            expect_in("the client's log", words, "\n".join(record.getMessage() for record in log.buffer))
-        expect_in("the event", words, case.await_warning("NetworkPolicyNotInherited"))
+        expect("the reason", raised(ConditionError, words, box.fork).reason, "NetworkPolicyNotInherited")
+        with box.fork(accept_missing_policies=True) as fork:
+            select(case, "of-the-fork", {SET + "name": fork.name})
+            raised(ConditionError, "of-the-fork", fork.fork)
         box.snapshot("saved")
     case.await_deleted(box.set_name)
-    expect_in("the plugin's warning", words, plugin(user, "fork", "saved", "copy", "--wait"))
+    expect_in("the plugin's error", words, plugin(user, "fork", "saved", "held", status=1))
+    expect("it has a pod", "held-0" in case.pods(), False)
+    plugin(user, "fork", "saved", "accepted", "--accept-missing-policies")
+    case.api.must("DELETE", f"/apis/networking.k8s.io/v1/namespaces/{case.namespace}/networkpolicies/by-name")
+    case.await_phase("Running", "held")
 
 
 def deadline(case):
@@ -174,7 +212,7 @@ def older_operator(case):
     with operator_of_0_4(case.cluster):
         user = start(case, template=TEMPLATE, **POOL)
         box = user.claim(**CLAIM)
-        raised(Unsupported, "no status.forkTemplate", box.fork)
+        raised(Unsupported, "after 0.8.0", box.fork)
         box.snapshot("old")
     plugin(user, "fork", "old", "late", "--wait")
     expect("a fork of the old snapshot", inherited(case, "late"), (*restrictions(case, box)[:3], None))
@@ -186,4 +224,4 @@ def older_operator(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline,
-                        host_crashes_during_a_fork], [older_operator], prepare=prepare, cluster_class=TenantCluster))
+                        host_crashes_during_a_fork, limit_and_labels, admission_judges_copies], [older_operator], prepare=prepare, cluster_class=TenantCluster))

@@ -92,7 +92,8 @@ def latest_outlasts_its_snapshot(case):
     expect_in("snapshots", "demo:latest", plugin(user, "snapshots", "demo", status=1))
     expect_in("a misspelt name", "has no :latest", plugin(user, "fork", "dome:latest", "copy", status=1))
     plugin(user, "fork", "demo:latest", "copy", "--wait=false")
-    expect("the fork's egress", case.cocoonset("copy")["spec"]["egress"], {"domains": []})
+    expect("the fork's egress", case.await_spec("copy")["egress"], {"domains": []})
+    expect_in("the warning", "no longer known", case.cocoonset("copy")["metadata"]["annotations"]["sandbox.cocoonstack.io/copy-warning"])
     case.edit("copy", nodePool=case.pool, egress=None, denyIngress=None)  # this node has no firewall
     expect_guests(case, guests, "copy")
 

@@ -189,9 +189,11 @@ def fork(case, version):
     expect("tags without the set", tags(case), {case.vm_name(): [tag]})
     case.apply({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "source-only"},
                 "spec": {"podSelector": {"matchLabels": {"cocoonset.cocoonstack.io/name": "demo"}}, "policyTypes": ["Egress"]}})
-    expect("boot id of the fork", case.start(cocoonset("copy", fromSnapshot="template", nodeName=away.name)),
+    case.apply(cocoonset("copy", fromSnapshot="template", nodeName=away.name))
+    expect_in("the warning about the source's policy", "source-only", case.await_warning("SnapshotRestoreRefused"))
+    expect("pods while the policy would miss them", list(case.pods()), [])
+    expect("boot id of the fork", case.start(cocoonset("copy", fromSnapshot="template", nodeName=away.name, acceptMissingPolicies=True)),
            {"copy-0": guests["demo-0"]})
-    expect_in("the warning about the source's policy", "source-only", case.await_warning("NetworkPolicyNotInherited"))
     expect("state and node of the fork", (steps(case, "copy"), case.placement()), ({"copy-0": 1}, {"copy-0": away.name}))
     delete_snapshots(case)
     expect("tags of the deleted snapshot", tags(case).get(case.vm_name()), None)

@@ -75,7 +75,7 @@ def fork_has_the_earlier_program(case):
 
     case.edit(denyIngress=True)
     plugin(user, "fork", name, "narrowed", "--wait=false")
-    expect("the living set's rules", case.cocoonset("narrowed")["spec"].get("denyIngress"), True)
+    expect("the living set's rules", case.await_spec("narrowed").get("denyIngress"), True)
     delete(case)
     expect_fork(case, user, ("fork", name, "late"), guest, program)
 
@@ -83,7 +83,7 @@ def fork_has_the_earlier_program(case):
     case.apply(cocoonset())
     case.api.merge(f"{case.snapshots}/{name}/status", {"status": {"setSpec": None, "forkTemplate": None}})
     plugin(user, "fork", name, "closed", "--wait=false")
-    spec = case.cocoonset("closed")["spec"]
+    spec = case.await_spec("closed")
     expect("a fork without a spec", (spec["egress"], spec["denyIngress"], program_of(spec)), ({"domains": []}, True, program))
 
 

@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "forks.h"
+#include "inheritance.h"
 
 #define POLL_MS 200
 #define PATIENCE_MS 60000
@@ -39,8 +40,11 @@ static void create_fork(struct sim_world *world, struct sim_random *draw, const 
                                       .releases = sim_random_below(draw, 2) == 0,
                                       .more = more};
 
-    if (spec.image && !sim_set(world, name) && sim_user_create_set(world, name, &spec))
-        world->result->tally.actions[SIM_FORK_LOCALLY][0]++;
+    if (!spec.image || sim_set(world, name) ||
+        !(sim_random_below(draw, 2) ? sim_user_copy(world, name, "") : sim_user_create_set(world, name, &spec)))
+        return;
+    sim_inheritance_note_copy(world, name);
+    world->result->tally.actions[SIM_FORK_LOCALLY][0]++;
 }
 
 CC_YIELDS static void pause_at_most(struct sim_world *world, struct sim_random *draw, int64_t ms) {
@@ -53,8 +57,12 @@ CC_YIELDS static void fork_once(struct sim_world *world, struct sim_random *draw
     char name[48];
 
     snprintf(name, sizeof name, "f%lld" SIM_LOCAL_FORK, (long long)sim_clock_ms(&world->clock));
-    if (!source || !sim_user_snapshot(world, name, "Pod", source->pod, (int)sim_random_between(draw, 10, 120)))
+    if (!source)
         return;
+    sim_inheritance_follow(world, name, source->set);
+    if (!sim_user_snapshot(world, name, "Pod", source->pod, (int)sim_random_between(draw, 10, 120)))
+        return;
+    sim_user_select_source(world, sim_random_below(draw, 6) == 0);
     for (int64_t ms = 0; ms < PATIENCE_MS && world->faults_on && !sim_fork_can_begin(world, name); ms += POLL_MS)
         sim_sleep(world, POLL_MS);
     for (size_t i = 0; i < CC_ARRAY_LENGTH(FORKS); i++) {
@@ -62,6 +70,7 @@ CC_YIELDS static void fork_once(struct sim_world *world, struct sim_random *draw
         create_fork(world, draw, FORKS[i], name);
     }
     pause_at_most(world, draw, sim_random_below(draw, 4) ? PAUSE_MAX_MS : 1000);
+    sim_user_select_source(world, false);
     if (sim_random_below(draw, 3) > 0)
         sim_user_delete_snapshot(world, name);
 }

@@ -4,6 +4,7 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "inheritance.h"
 #include "meta/local_capture.h"
 #include "oci/reference.h"
 #include "support/node/fake_host_internal.h"
@@ -139,6 +140,7 @@ void sim_forks_observe(struct sim_world *world) {
         return;
     json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
 
+    sim_inheritance_observe(world);
     for (size_t i = 0; i < json_array_size(snapshots); i++)
         observe_snapshot(world, json_array_get(snapshots, i));
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)

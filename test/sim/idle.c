@@ -11,6 +11,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "inheritance.h"
 #include "meta/keys.h"
 #include "pools.h"
 #include "reboots.h"
@@ -108,7 +109,7 @@ void sim_idle_check_set_write(struct sim_daemon *daemon, const char *method, con
 
     if (sim_pools_judges(set, method, body))
         return;
-    if (cc_json_member(body, "spec") && !sim_reboots_ask_for(set, body))
+    if (cc_json_member(body, "spec") && !sim_reboots_ask_for(set, body) && !sim_inheritance_completes(world, set, body))
         sim_violation(world, "k", "%s writes the spec of %s", daemon->name, name);
     if (strcmp(method, "DELETE") != 0 || !set ||
         (version && !cc_text_equal(version, cc_json_text(cc_json_member(set, "metadata"), "resourceVersion"))))

@@ -6,6 +6,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "forks.h"
+#include "inheritance.h"
 #include "lost_hosts.h"
 #include "local_copies.h"
 #include "meta/deferred_check.h"
@@ -124,9 +125,11 @@ void sim_user_give_up_forks(struct sim_world *world) {
         const json_t *set = sim_set(world, vm->set);
         const char *phase = cc_json_text(cc_json_path(set, "status", "fromSnapshot", NULL), "phase");
 
-        if (!world->options->scenario && sim_is_for_users(world, vm) &&
-            cc_json_path(set, "spec", "fromSnapshot", NULL) &&
-            (cc_text_equal(phase, "Pending") || cc_text_equal(phase, "Failed")))
+        if (!world->options->scenario && sim_is_incomplete(set) && cc_text_equal(phase, "Pending"))
+            sim_user_delete_set(world, vm->set);
+        else if (!world->options->scenario && sim_is_for_users(world, vm) &&
+                 cc_json_path(set, "spec", "fromSnapshot", NULL) &&
+                 (cc_text_equal(phase, "Pending") || cc_text_equal(phase, "Failed")))
             sim_user_patch_set(world, vm->set, "{'spec':{'fromSnapshot':null}}");
     }
 }

@@ -570,7 +570,7 @@ SIM_SCENARIOS = {
      story_fork_spills},
     {"v3-encrypted-fork-refused", "its host cannot clone the capture, and the snapshot is deleted early", 2,
      story_fork_refused},
-    {"fork-suspended", "two forks are created suspended, and one is resumed at once", 1, story_fork_suspended},
+    {"fork-suspended", "a fork is created suspended", 1, story_fork_suspended},
     {"fork-drained", "its host is drained before the fork is created", 2, story_fork_drained},
     {"fork-abandoned", "the client dies, and the snapshot expires while a fork waits for a quota", 1,
      story_fork_abandoned},

@@ -4,6 +4,7 @@
 #include "base/text.h"
 #include "forks.h"
 #include "full_disk.h"
+#include "inheritance.h"
 #include "meta/local_capture.h"
 #include "meta/only_copy.h"
 #include "oci/reference.h"
@@ -146,12 +147,7 @@ static void create_suspended_fork(struct sim_world *world, const char *name) {
 void story_fork_suspended(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "never"});
     capture(world, 0);
-    create_suspended_fork(world, "b");
     create_suspended_fork(world, "c");
-    await_fork(world, "b", "Replacing");
-    sim_user_patch_set(world, "b", "{'spec':{'suspend':false}}");
-    expect_fork(world, "b", "Completed");
-    expect(world, !is_plain(world) || was_cloned_locally(world, "b-0"), "a fork that was resumed at once is not local");
     sim_sleep(world, 60000);
     expect(world, !is_plain(world) || cc_text_equal(sim_fork_phase(world, "c"), "Completed"),
            "a fork that stays suspended does not get into the registry");
@@ -271,7 +267,53 @@ static void story_fork_on_a_full_disk(struct sim_world *world) {
     end(world);
 }
 
+CC_YIELDS static void story_fork_outside_a_policy(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    sim_inheritance_follow(world, SNAPSHOT, "a");
+    sim_user_select_source(world, true);
+    capture(world, 0);
+    create_fork(world, "b");
+    create_fork(world, "c");
+    sim_inheritance_note_copy(world, "b");
+    sim_inheritance_note_copy(world, "c");
+    expect_fork(world, "b", "Pending");
+    expect_fork(world, "c", "Pending");
+    sim_user_patch_set(world, "b", "{'spec':{'acceptMissingPolicies':true}}");
+    expect_fork(world, "b", "Completed");
+    expect(world, !sim_pod(world, "c-0"), "a fork that is held has a pod");
+    sim_user_select_source(world, false);
+    expect_fork(world, "c", "Completed");
+    end(world);
+}
+
+CC_YIELDS static void story_fork_inherits(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never", .more = "'podMetadata':{'labels':{'tier':'one'}},"});
+    sim_user_expire(world, "a", 100000, "Delete");
+    sim_inheritance_follow(world, SNAPSHOT, "a");
+    sim_ledger_add_set(world, "b");
+    sim_ledger_add_set(world, "c");
+    sim_user_copy(world, "c", "'podMetadata':{'labels':{'tier':'two'}},");
+    capture(world, 0);
+    sim_user_copy(world, "b", "");
+    expect_fork(world, "b", "Completed");
+    sim_sleep(world, 120000);
+    expect(
+        world,
+        sim_is_incomplete(sim_set(world, "c")) &&
+            (!is_plain(world) || cc_text_equal(sim_condition(sim_set(world, "c"), "Failed", "reason"), "InvalidCopy")),
+        "a fork that would change a label of its source has not failed");
+    sim_user_delete_set(world, "c");
+    story_settle(world);
+    expect(world, cc_text_is_empty(sim_condition(sim_set(world, "b"), "Failed", "status")),
+           "a fork that runs still counts as new");
+    end(world);
+}
+
 SIM_SCENARIOS = {
+    {"fork-inherits", "the operator completes the spec of one fork, and refuses that of another", 1,
+     story_fork_inherits},
+    {"fork-outside-a-policy", "two forks wait, until one accepts that and the NetworkPolicy goes", 1,
+     story_fork_outside_a_policy},
     {"fork-full-disk", "a fork says that its host has no space for the clone or the upload", 1,
      story_fork_on_a_full_disk},
 };

@@ -279,6 +279,19 @@ static void check_count(struct check *check, const char *field, size_t count, in
                 cc_xasprintf("Too many: %zu: must have at most %lld items", count, (long long)most));
 }
 
+/* Of an anyOf whose choices each require one field, the first counts unless the object has that of another. */
+static const json_t *required_in(const json_t *schema, const json_t *object) {
+    const json_t *choices = cc_json_member(schema, "anyOf");
+
+    for (size_t i = json_array_size(choices); i-- > 0;) {
+        const json_t *required = cc_json_member(json_array_get(choices, i), "required");
+
+        if (required && (i == 0 || json_object_get(object, json_string_value(json_array_get(required, 0)))))
+            return required;
+    }
+    return cc_json_member(schema, "required");
+}
+
 static void check_object(struct check *check, const json_t *schema, const char *field, const json_t *object) {
     const json_t *properties = cc_json_member(schema, "properties");
     const json_t *additional = cc_json_member(schema, "additionalProperties");
@@ -287,7 +300,7 @@ static void check_object(struct check *check, const json_t *schema, const char *
     size_t i;
 
     check_count(check, field, json_object_size(object), cc_json_int(schema, "maxProperties", INT64_MAX));
-    json_array_foreach (cc_json_member(schema, "required"), i, item) {
+    json_array_foreach (required_in(schema, object), i, item) {
         if (json_object_get(object, json_string_value(item)))
             continue;
         char *below cc_cleanup(cc_free_p) = path_of(field, json_string_value(item));
@@ -547,6 +560,10 @@ static bool fork_stays(const json_t *old, const json_t *self) {
     return !cc_json_member(old, "fork") || field_stays(old, self, "fork");
 }
 
+static bool agent_stays(const json_t *old, const json_t *self) {
+    return !cc_json_member(old, "agent") || cc_json_member(self, "agent");
+}
+
 static bool credentials_stay(const json_t *old, const json_t *self) {
     return field_stays(old, self, "credentials");
 }
@@ -607,13 +624,14 @@ static const struct rule {
     const char *text;
     bool (*holds)(const json_t *old, const json_t *self);
 } rules[] = {
-    {"!has(self.hibernatePolicy) || self.hibernatePolicy != 'release' || ((!has(self.agent.replicas) || "
-     "self.agent.replicas == 0) && (!has(self.toolboxes) || size(self.toolboxes) == 0))",
+    {"!has(self.hibernatePolicy) || self.hibernatePolicy != 'release' || !has(self.agent) || "
+     "((!has(self.agent.replicas) || self.agent.replicas == 0) && (!has(self.toolboxes) || size(self.toolboxes) == 0))",
      release_keeps_main_only},
     {"!has(oldSelf.snapshotCompatibilityClass) || (has(self.snapshotCompatibilityClass) && "
      "self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)",
      class_stays},
     {"!has(oldSelf.fork) || (has(self.fork) && self.fork == oldSelf.fork)", fork_stays},
+    {"!has(oldSelf.agent) || has(self.agent)", agent_stays},
     {"!has(self.os) || self.os == 'linux' || (!has(self.args) && !has(self.workingDir))", has_arguments_on_linux},
     {"!has(self.os) || self.os == 'linux' || (!has(self.command) && !(has(self.readinessProbe) && "
      "has(self.readinessProbe.exec)))",

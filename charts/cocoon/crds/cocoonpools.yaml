@@ -214,6 +214,10 @@ spec:
                         minLength: 1
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                      acceptMissingPolicies:
+                        description: Lets a set start from a snapshot although a NetworkPolicy selects the snapshot's source
+                          and not this set. Forks do not inherit it.
+                        type: boolean
                       checkpoints:
                         description: Takes snapshots of each running VM on a schedule. A guest that is lost with its Node
                           resumes from the newest. See docs/reference/failures.md#checkpoints.
@@ -381,7 +385,7 @@ spec:
                                   minimum: 1
                                   maximum: 65535
                       agent:
-                        description: The main agent (slot 0) and the sub-agents that fork from it.
+                        description: The main agent (slot 0) and the sub-agents that fork from it. Required without copyOf.
                         type: object
                         required:
                         - image
@@ -1107,7 +1111,7 @@ spec:
                                       - a fraction needs quotes, such as '0.5', or a unit, such as 500m
                                     - multipleOf: 1
                     x-kubernetes-validations:
-                    - rule: '!has(self.hibernatePolicy) || self.hibernatePolicy != ''release'' || ((!has(self.agent.replicas)
+                    - rule: '!has(self.hibernatePolicy) || self.hibernatePolicy != ''release'' || !has(self.agent) || ((!has(self.agent.replicas)
                         || self.agent.replicas == 0) && (!has(self.toolboxes) || size(self.toolboxes) == 0))'
                       message: hibernatePolicy=release requires agent.replicas=0 and no toolboxes
                     # END

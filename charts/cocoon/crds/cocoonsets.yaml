@@ -87,8 +87,9 @@ spec:
             description: >-
               The desired VMs and their placement.
             type: object
-            required:
-            - agent
+            anyOf:
+            - required: [agent]
+            - required: [copyOf]
             properties:
               suspend:
                 description: >-
@@ -185,6 +186,51 @@ spec:
                 minLength: 1
                 maxLength: 253
                 pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+              copyOf:
+                description: >-
+                  In a set without agent, asks the operator to complete the spec from a CocoonSnapshot, which you must be
+                  allowed to get. It has no effect afterwards. See docs/reference/snapshots.md#what-a-fork-inherits.
+                type: object
+                required: [snapshotName]
+                properties:
+                  snapshotName:
+                    description: >-
+                      A CocoonSnapshot of this namespace.
+                    type: string
+                    maxLength: 253
+                    pattern: '^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$'
+                  env:
+                    description: >-
+                      Variables that are added to the source's, or replace them.
+                    type: array
+                    maxItems: 256
+                    items:
+                      type: object
+                      required: [name]
+                      properties:
+                        name: {description: Name of the variable., type: string}
+                        value: {description: Its value., type: string}
+                  envFrom:
+                    description: >-
+                      Sources of variables that are added to the source's.
+                    type: array
+                    maxItems: 64
+                    items:
+                      type: object
+                      properties:
+                        configMapRef: {description: A ConfigMap., type: object, properties: {name: {description: Its name., type: string}}}
+                        secretRef: {description: A Secret., type: object, properties: {name: {description: Its name., type: string}}}
+                  credentials:
+                    description: >-
+                      Names of Secrets by domain. A domain list, if there is one, must allow each domain on port 443.
+                    type: object
+                    maxProperties: 16
+                    additionalProperties: {type: string}
+              acceptMissingPolicies:
+                description: >-
+                  Lets a set start from a snapshot although a NetworkPolicy selects the snapshot's source and not this
+                  set. Forks do not inherit it.
+                type: boolean
               fork:
                 description: >-
                   What a fork keeps of its source, from the status.forkTemplate of its CocoonSnapshot. Immutable once
@@ -447,7 +493,7 @@ spec:
                           maximum: 65535
               agent:
                 description: >-
-                  The main agent (slot 0) and the sub-agents that fork from it.
+                  The main agent (slot 0) and the sub-agents that fork from it. Required without copyOf.
                 type: object
                 required:
                 - image
@@ -1255,12 +1301,14 @@ spec:
                             x-kubernetes-int-or-string: true
                             oneOf: [{enum: ["a fraction needs quotes, such as '0.5', or a unit, such as 500m"]}, {multipleOf: 1}]
             x-kubernetes-validations:
-            - rule: '!has(self.hibernatePolicy) || self.hibernatePolicy != ''release'' || ((!has(self.agent.replicas) || self.agent.replicas == 0) && (!has(self.toolboxes) || size(self.toolboxes) == 0))'
+            - rule: '!has(self.hibernatePolicy) || self.hibernatePolicy != ''release'' || !has(self.agent) || ((!has(self.agent.replicas) || self.agent.replicas == 0) && (!has(self.toolboxes) || size(self.toolboxes) == 0))'
               message: 'hibernatePolicy=release requires agent.replicas=0 and no toolboxes'
             - rule: '!has(oldSelf.snapshotCompatibilityClass) || (has(self.snapshotCompatibilityClass) && self.snapshotCompatibilityClass == oldSelf.snapshotCompatibilityClass)'
               message: snapshotCompatibilityClass is immutable once set
             - rule: '!has(oldSelf.fork) || (has(self.fork) && self.fork == oldSelf.fork)'
               message: fork is immutable once set
+            - rule: '!has(oldSelf.agent) || has(self.agent)'
+              message: agent cannot be removed
           status:
             description: >-
               The observed state, written by the operator. It is not updated while the set is being deleted.
@@ -1678,12 +1726,12 @@ spec:
                     type: boolean
               fork:
                 description: >-
-                  Present once the operator has compared the NetworkPolicies of a new fork with those of its source.
+                  Present once the NetworkPolicies of its source no longer keep a new fork from starting.
                 type: object
                 properties:
                   warning:
                     description: >-
-                      Names the policies that then selected the source and not the fork. Empty if there were none.
+                      Empty. Older operators named the policies that selected the source and not the fork.
                     type: string
                   denyIngress:
                     description: >-

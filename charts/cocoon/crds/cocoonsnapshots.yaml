@@ -194,7 +194,7 @@ spec:
               forkTemplate:
                 description: >-
                   The metadata and spec of a CocoonSet that is a fork of this snapshot, with the labels, variables and
-                  restrictions of its source. Only the temporary snapshot for a fork of a live set has its time limit.
+                  restrictions of its source. Only the temporary snapshot for a fork of a live set has its time limit and labels.
                   Only snapshots that users create have this field, and only if it is at most 384 KiB. See
                   docs/reference/snapshots.md#what-a-fork-inherits.
                 type: object

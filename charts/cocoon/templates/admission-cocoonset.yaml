@@ -18,6 +18,8 @@ spec:
     expression: request.operation == 'CREATE' || !has(object.spec) || object.{{ $spec }} != oldObject.{{ $spec }}
   variables:
   - {name: spec, expression: "dyn(object).{{ $spec }}.orValue({})"}
+  # The operator's write of the completed spec is checked like any other.
+  - {name: isIncomplete, expression: "has(variables.spec.copyOf) && !has(variables.spec.agent)"}
   - {name: agent, expression: "has(variables.spec.agent) ? variables.spec.agent : {}"}
   - {name: toolboxes, expression: "has(variables.spec.toolboxes) ? variables.spec.toolboxes : []"}
   - {name: replicas, expression: "has(variables.agent.replicas) ? int(variables.agent.replicas) : 0"}
@@ -114,7 +116,15 @@ spec:
       (variables.hibernatePolicy in ['', 'retain', 'release'] ? [] :
        ['spec.hibernatePolicy must be retain or release, got "' + variables.hibernatePolicy + '"'])
   validations:
-  - expression: size(variables.violations) == 0
+  {{- if not $isPool }}
+  # So the operator writes nothing that the set's author could not have read, and written into the set.
+  - expression: >-
+      !variables.isIncomplete || authorizer.group('cocoonset.cocoonstack.io').resource('cocoonsnapshots')
+      .namespace(request.namespace).name(string(variables.spec.copyOf.snapshotName)).check('get').allowed()
+    message: spec.copyOf names a CocoonSnapshot that you may not get; ask for that right
+    reason: Forbidden
+  {{- end }}
+  - expression: (variables.isIncomplete && size(object.metadata.name) <= 63) || size(variables.violations) == 0
     messageExpression: "'{{ if $isPool }}invalid CocoonPool template{{ else }}cocoon-webhook: invalid CocoonSet spec{{ end }}: ' + variables.violations.join('; ')"
     reason: Forbidden
 {{- end }}

@@ -11,6 +11,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "plan/environment.h"
+#include "plan/failure.h"
 #include "plan/network.h"
 #include "plan/status.h"
 #include "pods/failures.h"
@@ -110,6 +111,7 @@ int op_pass_write_status(struct op_pass *pass, const char *phase, struct cc_err 
         op_status_explain(&wanted, OP_REASON_REGISTRY_REQUIRED, pass->refusal, false, &pass->arena);
     else if (pass->wait_reason)
         op_status_explain(&wanted, pass->wait_reason, pass->wait_message, true, &pass->arena);
+    op_failure_put_condition(pass->set, cc_now_wall(), &pass->arena, &wanted);
     if (cc_cocoonset_status_equal(present, &wanted))
         return 0;
     /* The guests cost no write of their own: a VM that comes or goes changes the list of agents or toolboxes too. */

@@ -5,7 +5,6 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/status_writes.h"
-#include "meta/claim.h"
 #include "meta/fork.h"
 #include "meta/keys.h"
 #include "meta/pod_factory.h"
@@ -42,13 +41,17 @@ static bool labels_in_set(const struct cc_cocoonset *set, const char *pod_name, 
     return rc == 0;
 }
 
-/* The source's are those of its pod, else those of its set. If both are gone, only its name is known to differ. */
-static struct labels labels_of(struct op_pass *pass, const char *source_set, const struct op_seed *seed) {
+/* The source's are those of its pod, else those of its set. If both are gone, only its name and what the snapshot's
+ * template says are known to differ. template: its spec, or NULL. */
+static struct labels labels_of(struct op_pass *pass, const char *source_set, const json_t *template,
+                               const struct op_seed *seed) {
     const struct op_cocoonset_options *options = &pass->controller->options;
     const struct cc_object *pod = cc_cache_get(options->pods, op_pass_namespace(pass), seed->member->pod_name);
     const struct cc_object *set = cc_cache_get(options->sets, op_pass_namespace(pass), source_set);
     struct cc_arena *arena = &pass->arena;
     struct labels labels = {0};
+    const char *key;
+    json_t *value;
 
     labels_in_set(pass->set, seed->pod_name, arena, &labels.fork);
     if (pod) {
@@ -57,7 +60,11 @@ static struct labels labels_of(struct op_pass *pass, const char *source_set, con
         cc_strmap_copy(&labels.source, arena, &labels.fork);
         cc_strmap_set(&labels.source, arena, CC_KEY_SET_NAME, source_set);
         cc_strmap_set(&labels.source, arena, CC_KEY_APP_NAME, source_set);
-        cc_strmap_set(&labels.source, arena, CC_KEY_FAMILY, cc_text_or(pass->set->fork.family, source_set));
+        cc_strmap_set(&labels.source, arena, CC_KEY_FAMILY,
+                      cc_text_or(cc_json_text(cc_json_member(template, "fork"), "family"),
+                                 cc_text_or(pass->set->fork.family, source_set)));
+        json_object_foreach (cc_json_path(template, "podMetadata", "labels", NULL), key, value)
+            cc_strmap_set(&labels.source, arena, key, cc_text_or(json_string_value(value), ""));
     }
     cc_object_unref(set);
     cc_object_unref(pod);
@@ -79,10 +86,7 @@ static int add_policy(void *ctx, const json_t *policy, struct cc_err *err CC_UNU
     return 0;
 }
 
-/* NULL if no policy is left. */
 static const char *describe(struct op_pass *pass, const struct cc_strlist *left, bool is_fork) {
-    if (left->count == 0)
-        return NULL;
     const char *names = left->items[0];
 
     for (size_t i = 1; i < left->count; i++)
@@ -91,38 +95,44 @@ static const char *describe(struct op_pass *pass, const struct cc_strlist *left,
     const char *remedy =
         is_fork ? cc_arena_printf(&pass->arena, "select on the label " CC_KEY_FAMILY "=%s, which forks inherit",
                                   pass->set->fork.family)
-                : "spec.fromSnapshot alone inherits no label, so add the labels to spec.podMetadata or use `kubectl "
-                  "cocoon fork`";
+                : "spec.fromSnapshot alone inherits no label, so add the labels to spec.podMetadata";
 
-    return cc_arena_printf(&pass->arena, "CocoonSet %s is outside NetworkPolicies that select its source: %s; %s",
-                           op_pass_set_name(pass), names, remedy);
+    return cc_arena_printf(&pass->arena,
+                           "it would be outside NetworkPolicies that select its source: %s; %s, or accept that with "
+                           "spec.acceptMissingPolicies or the client's option of that name",
+                           names, remedy);
 }
 
-int op_fork_check_policies(struct op_pass *pass, const struct op_seeds *seeds, struct cc_err *err) {
+int op_fork_check_policies(struct op_pass *pass, const struct op_seeds *seeds, const char **ret_missed,
+                           struct cc_err *err) {
+    const struct cc_kube *kube = pass->controller->options.kube;
     const struct cc_kube_selection policies = {.resource = &cc_network_policy_resource,
                                                .namespace = op_pass_namespace(pass)};
-    bool is_fork = !cc_text_is_empty(pass->set->fork.family);
-
-    if (!is_fork && cc_is_pooled(&pass->set->base.meta))
-        return 0;
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, seeds->snapshot->base.meta.name);
     struct survey survey = {.arena = &pass->arena,
                             .pods = CC_ARENA_ARRAY(&pass->arena, struct labels, seeds->count),
                             .count = seeds->count};
+    json_t *snapshot cc_cleanup(cc_json_decref_p) = NULL;
+    json_t *set cc_cleanup(cc_json_decref_p) = NULL;
+    bool is_fork = !cc_text_is_empty(pass->set->fork.family);
+    /* A fork has the template's labels already. */
+    int rc = is_fork ? 0 : cc_kube_get(kube, &ref, &snapshot, err);
 
     for (size_t i = 0; i < seeds->count; i++)
-        survey.pods[i] = labels_of(pass, seeds->snapshot->status.set_name, &seeds->items[i]);
-    int rc = cc_kube_list(pass->controller->options.kube, &policies, add_policy, NULL, &survey, NULL, err);
-    const char *warning = describe(pass, &survey.left, is_fork);
-
-    if (rc != 0)
+        survey.pods[i] = labels_of(pass, seeds->snapshot->status.set_name,
+                                   cc_json_path(snapshot, "status", "forkTemplate", "spec", NULL), &seeds->items[i]);
+    if (rc == 0)
+        rc = cc_kube_list(kube, &policies, add_policy, NULL, &survey, NULL, err);
+    ref = op_pass_ref(pass, &cc_cocoonset_resource, op_pass_set_name(pass));
+    if (rc == 0 && survey.left.count > 0)
+        rc = cc_kube_get(kube, &ref, &set, err);
+    if (set && !cc_json_bool(cc_json_member(set, "spec"), "acceptMissingPolicies"))
+        *ret_missed = describe(pass, &survey.left, is_fork);
+    if (rc != 0 || *ret_missed || !is_fork)
         return rc;
-    if (warning)
-        op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_POLICY_NOT_INHERITED, "%s", warning);
-    if (!is_fork)
-        return 0;
-    json_t *verdict = json_pack("{s:s}", "warning", cc_text_or(warning, ""));
-
-    if (pass->set->denies_ingress)
-        cc_json_set_bool(verdict, "denyIngress", true);
-    return op_pass_write_fields(pass, json_pack("{s:o}", "fork", verdict), err);
+    /* The plugin and the E2B server of 0.8.0 wait for this. */
+    return op_pass_write_fields(pass,
+                                json_pack("{s:{s:s, s:o*}}", "fork", "warning", "", "denyIngress",
+                                          pass->set->denies_ingress ? json_true() : NULL),
+                                err);
 }

@@ -4,7 +4,6 @@
  * - If the spec and the Node allow it, the operator creates the main pod (`Cloning`). The pod has a required affinity
  *   for that node, `from-capture`, and `restore-from-hibernate`, so that an agent which ignores `from-capture` boots
  *   nothing.
- * - If `spec.suspend` is true and the capture is less than 30 seconds old, it waits (`Cloning`).
  * - If the snapshot is `Ready`, it copies the snapshot as for any fork (`Copying`).
  * - If the snapshot has failed, the phase becomes `Failed` (`SnapshotFailed`).
  * - Otherwise it waits with the reason `Uploading`, for which the snapshot's controller sets `uploadRequested`.
@@ -36,8 +35,6 @@
 #include "plan/waiting.h"
 #include "pods/live.h"
 #include "store/tags.h"
-
-#define SUSPENDED_WAIT_MS 30000 /* from the capture */
 
 static const char *main_pod_name(struct op_pass *pass) {
     return cc_agent_pod_name(op_pass_set_name(pass), 0, &pass->arena);
@@ -91,12 +88,6 @@ bool op_local_fork_shows_its_pod(struct op_pass *pass) {
     return pod && state_of(pass, pod) == OP_LOCAL_FORK_STARTING &&
            (op_pod_has_vm(pod) ||
             op_wait_find(pass->set, &pass->pods, cc_now_wall(), &pass->arena).kind == OP_WAIT_NODE);
-}
-
-int64_t op_local_fork_resume_wait_ms(const struct op_pass *pass, const struct op_seeds *seeds) {
-    int64_t age_ms = (cc_now_wall().ns - seeds->snapshot->status.local.time.ns) / CC_NS_PER_MS;
-
-    return pass->set->suspend && age_ms < SUSPENDED_WAIT_MS ? SUSPENDED_WAIT_MS - age_ms : 0;
 }
 
 int op_local_fork_is_possible(struct op_pass *pass, const struct op_seeds *seeds, bool *ret, struct cc_err *err) {

@@ -19,9 +19,6 @@ CC_YIELDS CC_MUST_USE int op_local_fork_observe(struct op_pass *pass, enum op_lo
                                                 const struct cc_pod **ret_pod, struct cc_err *err);
 /* The pod's own trouble tells the user more than the phase does. That of a pod which will be replaced does not. */
 bool op_local_fork_shows_its_pod(struct op_pass *pass);
-/* For how long a suspended set may still be resumed before it asks for the upload; 0 = no longer, or it is not
- * suspended. The E2B server creates each fork suspended, and resumes it once status.fork has no warning. */
-int64_t op_local_fork_resume_wait_ms(const struct op_pass *pass, const struct op_seeds *seeds);
 /* Whether the spec and the Node allow a pod on the capture's node. */
 CC_YIELDS CC_MUST_USE int op_local_fork_is_possible(struct op_pass *pass, const struct op_seeds *seeds, bool *ret,
                                                     struct cc_err *err);

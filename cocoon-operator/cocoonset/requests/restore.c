@@ -15,6 +15,7 @@
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "cocoonset/pass/status_writes.h"
+#include "cocoonset/requests/copy.h"
 #include "cocoonset/requests/fork_policies.h"
 #include "cocoonset/requests/local_fork.h"
 #include "meta/disk_pressure.h"
@@ -29,6 +30,7 @@
 
 #define MESSAGE_BYTES_MAX 1024
 #define DAMAGE_RECHECK_MS 30000 /* the bytes may have been damaged on their way */
+#define POLICY_RECHECK_MS 10000 /* neither NetworkPolicies nor admission policies are watched */
 /* Reason Cancelled (Restored): `spec.restore` was removed or changed before a guest was replaced. */
 #define REASON_CANCELLED "Cancelled"
 #define REPLACED_TTL_SLACK_S 60 /* so that a new snapshot needs no renewal */
@@ -170,12 +172,6 @@ CC_YIELDS static int start_locally(struct op_pass *pass, struct progress *progre
                                    struct cc_err *err) {
     if (has_reason(progress, OP_REASON_UPLOADING))
         return await_upload(pass, progress, err);
-    int64_t wait_ms = op_local_fork_resume_wait_ms(pass, seeds);
-    if (wait_ms > 0) {
-        op_pass_recheck_after(pass, wait_ms);
-        return advance(pass, progress, CC_RESTORE_REPLACING, OP_REASON_CLONING,
-                       "the set is suspended; its capture is uploaded unless it is resumed soon", err);
-    }
     bool is_possible = false;
     int rc = op_local_fork_is_possible(pass, seeds, &is_possible, err);
     if (rc != 0 || !is_possible)
@@ -184,6 +180,22 @@ CC_YIELDS static int start_locally(struct op_pass *pass, struct progress *progre
         pass, progress, CC_RESTORE_REPLACING, OP_REASON_CLONING,
         cc_arena_printf(&pass->arena, "the guest is cloned on node %s", seeds->snapshot->status.local.node_name), err);
     return rc != 0 ? rc : op_local_fork_create(pass, seeds, err);
+}
+
+CC_YIELDS static int hold(struct op_pass *pass, struct progress *progress, const char *reason, const char *message,
+                          struct cc_err *err) {
+    op_pass_recheck_after(pass, POLICY_RECHECK_MS);
+    return advance(pass, progress, CC_RESTORE_PENDING, reason, message, err);
+}
+
+CC_YIELDS static int complete_spec(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
+    struct op_seeds seeds cc_cleanup(op_seeds_done) = {0};
+    op_seeds_find(pass, progress->status.request.snapshot_name, false, &seeds);
+    if (!seeds.snapshot || seeds.snapshot->status.member_count == 0)
+        return advance(pass, progress, CC_RESTORE_PENDING, seeds.reason, seeds.message, err);
+    int rc = op_copy_complete(pass, seeds.snapshot, err);
+    /* Reason InvalidCopy (Restored): The spec for `copyOf` cannot be derived, or admission refuses it. */
+    return rc == CC_INVALID || rc == CC_DENIED ? hold(pass, progress, "InvalidCopy", err->msg, err) : rc;
 }
 
 CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress, struct cc_err *err) {
@@ -214,9 +226,12 @@ CC_YIELDS static int start_from(struct op_pass *pass, struct progress *progress,
     if (!has_begun && !cc_text_equal(seeds.snapshot->status.set_name, op_pass_set_name(pass)) &&
         op_new_guest_is_refused(pass))
         return advance(pass, progress, CC_RESTORE_PENDING, CC_REASON_REGISTRY_OPEN, OP_GATE_MESSAGE, err);
-    rc = has_begun ? 0 : op_fork_check_policies(pass, &seeds, err);
-    if (rc != 0)
-        return rc;
+    const char *missed = NULL;
+    rc = has_begun ? 0 : op_fork_check_policies(pass, &seeds, &missed, err);
+    /* Reason NetworkPolicyNotInherited (Restored): A NetworkPolicy selects the snapshot's source and not the new set.
+     */
+    if (rc != 0 || missed)
+        return rc != 0 ? rc : hold(pass, progress, "NetworkPolicyNotInherited", missed, err);
     if (is_local && !cc_cocoonsnapshot_is_ready(seeds.snapshot))
         return start_locally(pass, progress, &seeds, err);
     /* Reason Copying, Hibernating, Replacing (Restored): It is in progress. */
@@ -250,7 +265,9 @@ int op_step_from_snapshot(struct op_pass *pass, bool *ret_ends, struct cc_err *e
     struct progress progress = progress_of(pass, "fromSnapshot", stored, request);
     if (!*progress.status.request.snapshot_name)
         return op_pass_write_fields(pass, json_pack("{s:n}", progress.field), err);
-    int rc = is_over(&progress) ? 0 : start_from(pass, &progress, err);
+    int rc = is_over(&progress)    ? 0
+             : pass->set->has_spec ? start_from(pass, &progress, err)
+                                   : complete_spec(pass, &progress, err);
     *ret_ends = !is_in(&progress, CC_RESTORE_COMPLETED) && !is_in(&progress, CC_RESTORE_SKIPPED);
     if (rc != 0 || !*ret_ends)
         return rc;

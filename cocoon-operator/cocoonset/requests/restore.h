@@ -1,4 +1,4 @@
-/* spec.fromSnapshot and spec.restore. The status has the phase of each, and every step can be repeated.
+/* spec.copyOf, spec.fromSnapshot and spec.restore. The status has the phase of each, and every step can be repeated.
  *
  * A rollback hibernates the set, so that no work is done after the state that is kept. It overwrites a tag only while a
  * ready CocoonSnapshot has a copy of that very manifest. */

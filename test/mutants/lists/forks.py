@@ -3,6 +3,18 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "fork-outlives-its-source",
+        "scenario": "fork-inherits",
+        "why": "a fork and its source's secrets stay for ever",
+        "edits": [("libcocoon-common/meta/fork.c", "    if (cc_wall_is_set(end.time))\n", "    if (cc_wall_is_set(end.time) && deadline)\n")],
+    },
+    {
+        "name": "fork-escapes-a-policy",
+        "scenario": "fork-outside-a-policy",
+        "why": "a fork has its source's secrets without its NetworkPolicy",
+        "edits": [(OP + "requests/fork_policies.c", "rc == 0 && survey.left.count > 0", "rc == 0 && survey.left.count > 1")],
+    },
+    {
         "name": "fork-hides-a-full-disk",
         "scenario": "fork-full-disk",
         "why": "fork() waits for an upload that the host refuses, and does not say why",

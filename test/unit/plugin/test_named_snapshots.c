@@ -22,13 +22,7 @@
 #define GROUP "'apiVersion':'cocoonset.cocoonstack.io/v1'"
 #define READY(message) "'conditions':[{'type':'Ready','status':'False','reason':'R','message':'" message "'}]"
 #define MEMBER(pod) "{'podName':'" pod "','image':'old','os':'linux','backend':'cloud-hypervisor'}"
-#define SET_SPEC                                                                                                       \
-    "{'suspend':true,'nodeName':'n1','fromSnapshot':'a','restore':{'snapshotName':'b'},'nodePool':'p',"                \
-    "'lifecycle':{'shutdownPolicy':'Delete'},"                                                                         \
-    "'agent':{'image':'i','replicas':1,'serviceAccountName':'sa','network':'a'},"                                      \
-    "'toolboxes':[{'name':'tb','image':'t','vncPort':5900,'probePort':22}]}"
 #define OF_ALL "'phase':'Ready','setName':'demo','members':[" MEMBER("demo-0") "," MEMBER("demo-1") "]"
-#define OF_ONE(pod) "'phase':'Ready','setName':'demo','setSpec':" SET_SPEC ",'members':[" MEMBER(pod) "]"
 
 /* A merge patch that the cluster applies while the command waits. "ID" stands for spec.restore.requestID of set demo.
  */
@@ -37,7 +31,8 @@ struct step {
 };
 #define RESTORE(members)                                                                                               \
     {"cocoonsets", "demo", "{'status':{'restore':{'snapshotName':'s','requestID':'ID'," members "}}}"}
-#define ORIGIN(set, members) {"cocoonsets", set, "{'status':{'fromSnapshot':{'snapshotName':'s'," members "}}}"}
+#define ORIGIN(set, members)                                                                                           \
+    {"cocoonsets", set, "{'spec':{'agent':{'image':'i'}},'status':{'fromSnapshot':{'snapshotName':'s'," members "}}}"}
 #define PHASE(set, generation, phase)                                                                                  \
     {"cocoonsets", set, "{'status':{'observedGeneration':" generation ",'phase':'" phase "'}}"}
 
@@ -372,60 +367,23 @@ END_TEST
 
 /* --- fork --------------------------------------------------------------------------------------------------------- */
 
-#define WHOLE_AGENT                                                                                                    \
-    "{'agent':{'image':'i','network':'a','replicas':1,'serviceAccountName':'sa'},'fork':{'family':'demo'},'"           \
-    "fromSnapshot':'s',"
-#define WHOLE_REST "'nodePool':'p','toolboxes':[{'image':'t','name':'tb','probePort':22,'vncPort':5900}]}"
-#define ONE_AGENT                                                                                                      \
-    "{'agent':{'backend':'cloud-hypervisor','image':'old','network':'a','os':'linux','replicas':0,"                    \
-    "'serviceAccountName':'sa'},'fork':{'family':'demo'},'fromSnapshot':'s','nodePool':'p'}"
-
-static const struct {
-    const char *line, *status, *spec;
-    bool set_is_gone;
-} forks[] = {
-    {"fork s a", OF_ALL ",'setSpec':" SET_SPEC, WHOLE_AGENT WHOLE_REST, false},
-    {"fork s a --node n2", OF_ALL ",'setSpec':" SET_SPEC, WHOLE_AGENT "'nodeName':'n2'," WHOLE_REST, true},
-    {"fork s a", OF_ALL, "{'agent':{'image':'live'},'fork':{'family':'demo'},'fromSnapshot':'s'}", false},
-    {"fork s a", OF_ONE("demo-1"), ONE_AGENT, false},
-    {"fork s a", OF_ONE("demo-tb"),
-     "{'agent':{'backend':'cloud-hypervisor','image':'old','mode':'run','os':'linux','probePort':22,'replicas':0},"
-     "'fork':{'family':'demo'},'fromSnapshot':'s','nodePool':'p'}",
-     false},
-    {"fork s a", "'setName':'demo','members':[{'podName':'demo-0','snapshotCompatibilityClass':'n2'}]",
-     "{'agent':{'image':'live','replicas':0},'fork':{'family':'demo'},'fromSnapshot':'s','snapshotCompatibilityClass':'"
-     "n2'}",
-     false},
-    /* Under the name of its own set, a VM returns to its own pod. */
-    {"fork s demo", OF_ONE("demo-0"), ONE_AGENT, true},
-    {"fork s demo", OF_ONE("demo-tb"), WHOLE_AGENT WHOLE_REST, true},
-};
-
-START_TEST(fork__the_spec_of_the_new_set) {
-    put_snapshot("s", "", NULL, forks[_i].status);
-    if (forks[_i].set_is_gone)
-        ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
+START_TEST(fork__names_its_snapshot_and_what_the_user_adds) {
+    put_snapshot("s", "", NULL, "");
+    run("fork s a --node n3", NULL, CC_NOT_FOUND, "n3");
+    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
     fake_kube_admit(the.kube);
-    run(cc_arena_printf(&the.arena, "%s --wait=false", forks[_i].line), NULL, 0, NULL);
-    expect_posted_spec(forks[_i].spec);
+    run("fork s a --wait=false --node=n2 --secret=s --pod-label=a=b --credential=a.org=k --accept-missing-policies",
+        NULL, 0, NULL);
+    expect_posted_spec("{'acceptMissingPolicies':true,'copyOf':{'credentials':{'a.org':'k'},'envFrom':[{'secretRef':"
+                       "{'name':'s'}}],'snapshotName':'s'},'nodeName':'n2','podMetadata':{'labels':{'a':'b'}}}");
 }
 END_TEST
 
-START_TEST(fork__needs_a_spec_and_its_node) {
-    put_snapshot("s", "", NULL, "");
-    run("fork s a", NULL, CC_UNAVAILABLE, "kubectl wait --for=condition=Ready -n prod cocoonsnapshot/s");
-    put_snapshot("s", "", NULL, "'phase':'Ready','members':[" MEMBER("solo") "]");
-    run("fork s a", NULL, CC_NOT_FOUND, "its pod had no set; write a CocoonSet with spec.fromSnapshot: s");
+START_TEST(fork__refuses_an_older_operator) {
+    static const struct step steps[] = {PHASE("a", "1", "Pending"), {0}};
+
     put_snapshot("s", "", NULL, OF_ALL);
-    run("fork s a --node n3", NULL, CC_NOT_FOUND, "n3");
-    ck_assert(fake_kube_drop(the.kube, "cocoonsets", "prod", "demo"));
-    run("fork s a", NULL, CC_NOT_FOUND, "CocoonSet demo is gone; write a CocoonSet");
-    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
-    put_snapshot("s", "", NULL,
-                 OF_ALL ",'forkTemplate':{'spec':{'agent':{},'fromSnapshot':'s','lifecycle':{},"
-                        "'fork':{'family':'f','deadline':'2020-01-01T00:00:00Z'}}}");
-    run("fork s a --wait=false", NULL, 0, NULL);
-    expect_posted_spec("{'agent':{},'fork':{'family':'f'},'fromSnapshot':'s'}");
+    run("fork s a", steps, CC_INVALID, "it needs an operator and CRDs after 0.8.0");
 }
 END_TEST
 
@@ -457,7 +415,8 @@ static void finish_capture(void *status) {
     ck_assert_uint_eq(fake_kube_requests(the.kube, "DELETE", NULL), 0);
     ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "w-1",
                               cc_arena_printf(&the.arena,
-                                              "{'status':{'observedGeneration':1,'phase':'Running','fromSnapshot':{'"
+                                              "{'spec':{'agent':{'image':'i'}},"
+                                              "'status':{'observedGeneration':2,'phase':'Running','fromSnapshot':{'"
                                               "snapshotName':'%s','phase':'Completed'}}}",
                                               name)));
 }
@@ -532,29 +491,18 @@ START_TEST(snapshot__says_what_it_does_and_does_not_wait_for) {
 }
 END_TEST
 
-START_TEST(fork__fails_if_its_guest_was_booted) {
-    static const struct step steps[] = {
-        {"cocoonsets", "a",
-         "{'status':{'stateLosses':[{'podName':'a-0','cause':'VMStopped','message':'it is cold-booted'}]}}"},
-        ORIGIN("a", "'phase':'Completed'"),
-        PHASE("a", "1", "Running"),
-        {0}};
-
-    put_snapshot("s", "", NULL, OF_ALL);
-    run("fork s a --wait", steps, CC_INVALID, "has lost its source's memory: it is cold-booted");
-}
-END_TEST
-
 START_TEST(fork__waits_for_each_set) {
     static const struct step steps[] = {
         ORIGIN("a", "'phase':'Completed'"),
-        PHASE("a", "1", "Pending"),
-        PHASE("a", "1", "Running"),
-        ORIGIN("b", "'phase':'Pending','reason':'CPUClassMismatch','message':'other class'"),
+        PHASE("a", "2", "Pending"),
+        PHASE("a", "2", "Running"),
+        {"cocoonsets", "b",
+         "{'status':{'observedGeneration':1,'fromSnapshot':{'phase':'Pending'},'conditions':[{'type':'Failed',"
+         "'status':'True','observedGeneration':1,'message':'CocoonSet b cannot start'}]}}"},
         {0}};
 
     put_snapshot("s", "", NULL, OF_ALL);
-    run("fork s a b --wait", steps, CC_INVALID, "CocoonSet b cannot be restored: other class. The set starts once");
+    run("fork s a b --wait", steps, CC_INVALID, "CocoonSet b cannot start");
     ck_assert(cc_text_contains(the.progress, "a: Running"));
     ck_assert_str_eq(the.out, KC_SET_TYPE "/a started from s\n");
 }
@@ -656,10 +604,9 @@ int main(void) {
     tcase_add_test(tests, changes__only_a_write_without_a_response_may_continue);
     tcase_add_test(tests, restore__wait_follows_its_own_request_until_the_set_runs);
     tcase_add_loop_test(tests, restore__how_a_wait_ends, 0, CC_ARRAY_LENGTH(restore_ends));
-    tcase_add_loop_test(tests, fork__the_spec_of_the_new_set, 0, CC_ARRAY_LENGTH(forks));
-    tcase_add_test(tests, fork__needs_a_spec_and_its_node);
+    tcase_add_test(tests, fork__names_its_snapshot_and_what_the_user_adds);
+    tcase_add_test(tests, fork__refuses_an_older_operator);
     tcase_add_test(tests, fork__leaves_an_existing_set_alone_and_creates_the_others);
-    tcase_add_test(tests, fork__fails_if_its_guest_was_booted);
     tcase_add_test(tests, fork__waits_for_each_set);
     tcase_add_loop_test(tests, fork__of_a_set_deletes_its_snapshot_only_when_every_fork_runs, 0, 2);
     tcase_add_test(tests, fork__of_a_set_starts_from_a_local_capture);

@@ -39,12 +39,8 @@ static void put(const char *kind, const char *name, const char *metadata, const 
 
 static void put_snapshot(const char *name, const char *labels) {
     put("CocoonSnapshot", name, cc_arena_printf(&the.arena, ",'labels':{%s}", labels),
-        cc_arena_printf(
-            &the.arena,
-            "'spec':{'source':{'kind':'CocoonSet','name':'dev'}},'status':{'phase':'Ready','setName':'dev',"
-            "'members':[{'podName':'dev-0'}],'forkTemplate':{'spec':{'fromSnapshot':'%s',"
-            "'agent':{'image':'i'},'egress':{'domains':[{'name':'*.a.org'},{'name':'b.org','ports':[80]}]}}}}",
-            name));
+        "'spec':{'source':{'kind':'CocoonSet','name':'dev'}},'status':{'phase':'Ready','setName':'dev',"
+        "'members':[{'podName':'dev-0'}]}");
 }
 
 static void set_up(void) {
@@ -237,47 +233,6 @@ START_TEST(sandbox_spec__has_the_mounts) {
 }
 END_TEST
 
-START_TEST(create__a_credential_does_not_widen_the_list_of_a_snapshot) {
-    put_snapshot("s", "");
-    ck_assert_int_eq(run("create a --snapshot s --wait=false --credential b.org=key"), CC_INVALID);
-    ck_assert_int_eq(run("create a --snapshot s --wait=false --credential c.org=key"), CC_INVALID);
-    ck_assert_uint_eq(fake_kube_writes(the.kube), 0);
-    ck_assert_int_eq(run("create a --snapshot s --wait=false --credential x.a.org=key"), 0);
-}
-END_TEST
-
-#define OWN_KEY "{'agent':{'env':[{'name':'A'}]},'domains':[{'credential':{'secretName':'own'},'name':'a.org'}]}"
-#define NO_KEY "{'agent':{'env':[{'name':'A'}]},'domains':[{'name':'a.org'}]}"
-#define SECRET_VARIABLES                                                                                               \
-    "'env':[{'name':'A'},{'name':'B','valueFrom':{'secretKeyRef':{'name':'s'}}}],'envFrom':[{'secretRef':{'name':'s'}" \
-    "}]"
-static const struct {
-    const char *label, *line, *inherited;
-} COPIES[] = {
-    {"build.cocoonstack.io/digest", "create a --snapshot s --wait=false", NO_KEY},
-    {"build.cocoonstack.io/step", "create a --snapshot s --wait=false", NO_KEY},
-    {"build.cocoonstack.io/digest", "fork s a --wait=false", NO_KEY},
-    {"build.cocoonstack.io/digest", "create a --snapshot s --wait=false --credential a.org=own", OWN_KEY},
-    {"build.cocoonstack.io/digest", "fork s a --wait=false --credential a.org=own", OWN_KEY},
-    {"other", "fork s a --wait=false",
-     "{'agent':{" SECRET_VARIABLES "},'domains':[{'credential':{'secretName':'build'},'name':'a.org'}]}"},
-};
-
-START_TEST(builds__pass_on_no_secret) {
-    put("CocoonSnapshot", "s", cc_arena_printf(&the.arena, ",'labels':{'%s':'1'}", COPIES[_i].label),
-        "'spec':{'source':{'kind':'CocoonSet','name':'dev'}},'status':{'phase':'Ready','setName':'dev','members':[{"
-        "'podName':'dev-0'}],'forkTemplate':{'spec':{'fromSnapshot':'s','agent':{" SECRET_VARIABLES "},"
-        "'egress':{'domains':[{'name':'a.org','credential':{'secretName':'build'}}]}}}}");
-    ck_assert_int_eq(run(COPIES[_i].line), 0);
-    const json_t *spec = cc_json_member(fake_kube_get(the.kube, "cocoonsets", "prod", "a"), "spec");
-    json_t *inherited cc_cleanup(cc_json_decref_p) = json_pack(
-        "{s:{s:O, s:O*}, s:O}", "agent", "env", cc_json_path(spec, "agent", "env", NULL), "envFrom",
-        cc_json_path(spec, "agent", "envFrom", NULL), "domains", cc_json_path(spec, "egress", "domains", NULL));
-
-    ck_assert_str_eq(text_of(inherited), COPIES[_i].inherited);
-}
-END_TEST
-
 static const char *const TAKEN[] = {"create dev --image i", "create dev --pool p", "create warm --image i",
                                     "create warm --pool p"};
 
@@ -330,7 +285,7 @@ START_TEST(builds__the_highest_number_wins_unless_a_snapshot_has_the_name) {
     ck_assert(fake_kube_touch(the.kube, "cocoonsnapshots", "prod", "built-e", "{'metadata':{'finalizers':['a/b']}}"));
     ck_assert_int_eq(run("delete snapshot built-e --wait=false"), 0);
     ck_assert_int_eq(run("create a --snapshot env --wait=false"), 0);
-    ck_assert_str_eq(stored("a", "spec/fromSnapshot"), "built-b");
+    ck_assert_str_eq(stored("a", "spec/copyOf/snapshotName"), "built-b");
     ck_assert_str_eq(stored("a", "metadata/annotations/client.cocoonstack.io~1source"), "snapshot/built-b");
     put_snapshot("env", "");
     ck_assert_int_eq(run("restore dev env --wait=false"), 0);
@@ -343,8 +298,9 @@ START_TEST(builds__a_fork_prefers_the_sandbox_of_that_name) {
     ck_assert_int_eq(run("fork dev a --timeout 1s"), CC_TIMEOUT);
     ck_assert_uint_eq(fake_kube_requests(the.kube, "POST", "cocoonsnapshots"), 1);
     ck_assert_int_eq(run("fork snapshot/dev a --wait=false --label run=1"), 0);
-    ck_assert_str_eq(stored("a", "spec/fromSnapshot"), "built-a");
+    ck_assert_str_eq(stored("a", "spec/copyOf/snapshotName"), "built-a");
     ck_assert_str_eq(stored("a", "metadata/labels/run"), "1");
+    ck_assert_str_eq(stored("a", "metadata/annotations/sandbox.cocoonstack.io~1labels"), "run");
 }
 END_TEST
 
@@ -460,8 +416,6 @@ int main(void) {
     tcase_add_test(tests, guest_words__values_are_only_arguments);
     tcase_add_test(tests, sandbox_spec__adds_the_flags_to_the_defaults);
     tcase_add_test(tests, sandbox_spec__has_the_mounts);
-    tcase_add_test(tests, create__a_credential_does_not_widen_the_list_of_a_snapshot);
-    tcase_add_loop_test(tests, builds__pass_on_no_secret, 0, CC_ARRAY_LENGTH(COPIES));
     tcase_add_loop_test(tests, create__never_deletes_the_holder_of_its_name, 0, CC_ARRAY_LENGTH(TAKEN));
     tcase_add_test(tests, create__deletes_a_random_name_after_a_lost_response);
     tcase_add_test(tests, create__yields_to_a_set_that_was_created_with_its_claim);

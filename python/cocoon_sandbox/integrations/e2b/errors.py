@@ -12,7 +12,8 @@ CONNECT_CODES = {
     501: "unimplemented", 502: "unavailable", 503: "unavailable", 504: "deadline_exceeded", 507: "resource_exhausted"}
 _FILE_STATUSES: dict[int | None, int] = {
     errno.ENOENT: 404, errno.EEXIST: 409, errno.EACCES: 403, errno.EPERM: 403, errno.ENOSPC: 507, errno.EDQUOT: 507}
-_CONDITION_STATUSES = {"PoolNotFound": 404, "InvalidClaim": 400, "TooLarge": 400, "Forbidden": 403, "RegistryOpen": 503}
+_CONDITION_STATUSES = {"PoolNotFound": 404, "InvalidClaim": 400, "TooLarge": 400, "Forbidden": 403, "RegistryOpen": 503,
+                       "NetworkPolicyNotInherited": 409}
 
 
 class Refusal(Exception):

@@ -6,7 +6,7 @@ import contextlib
 import datetime
 from collections.abc import Callable
 
-from ... import _cluster_check, _domains, _reboot, _specs
+from ... import _domains, _reboot, _specs
 from ..._api import Api, Object, condition
 from ..._deadline import Deadline
 from ..._errors import ApiError, ConditionError, Paused, SandboxGone, Timeout
@@ -20,47 +20,30 @@ from .tokens import Sealer, object_name_of
 
 PROVISIONAL_SECONDS = 2 * limits.START_SECONDS
 _ATTEMPTS = 20
-# With the policy `retain`, a suspended copy would get a pod, and run until that hibernates.
+# With the policy `retain`, a suspended set would get a pod, and run until that hibernates.
 WITHOUT_PODS = {"suspend": True, "hibernatePolicy": "release"}
 IsWaiting = Callable[[], bool]  # whether the caller is still connected
 
 
-def _start_copy(objects: Objects, created: Object, spec: Object, deadline: Deadline) -> Object:
-    """Lets a set that was created WITHOUT_PODS run, once the operator has found that every NetworkPolicy of its source
-    selects it. Our own client only logs the operator's warning, but an SDK has no way to show one."""
-    def is_checked(version: Object) -> bool:
-        return version.get("status", {}).get("fromSnapshot", {}).get("phase") not in (None, "Pending")
-
-    verdict = objects.wait(created, is_checked, deadline)["status"].get("fork", {})
-    if warning := verdict.get("warning", "the operator has not checked its NetworkPolicies"):
-        raise Refusal(409, f"the copy would lose a restriction of its source: {warning}")
-    if not verdict.get("denyIngress"):
-        raise _cluster_check.too_old(deadline.what)
-    return objects.patch({"spec": {name: spec.get(name) for name in WITHOUT_PODS}}, deadline)
-
-
 def _await_guest(objects: Objects, found: Object, deadline: Deadline) -> None:
     """A set with spec.egress needs a node that the cluster may lack. An SDK must learn that before it stops waiting."""
-    has_state = "fromSnapshot" in found["spec"]
     if "egress" in found["spec"]:
         with contextlib.suppress(Timeout):
-            return objects.await_ready(found, Deadline(deadline.what, limits.SCHEDULING_SECONDS), has_state)
+            return objects.await_ready(found, Deadline(deadline.what, limits.SCHEDULING_SECONDS))
         found = objects.read(deadline)
         set_name = found.get("status", {}).get("setName")
         its_set = objects.read(deadline, f"cocoonsets/{set_name}") if set_name else found
         if (waiting := condition(its_set, "Reconciling")).get("reason") == "PodUnschedulable":
             raise Refusal(409, "a sandbox with a restricted network needs a node that has guest networking turned on, "
                                f"and free capacity: {waiting.get('message')}")
-    objects.await_ready(found, deadline, has_state)
+    objects.await_ready(found, deadline)
 
 
-def _start(objects: Objects, spec: Object, annotations: Object, deadline: Deadline) -> None:
+def _start(objects: Objects, spec: Object, maker: str, deadline: Deadline) -> None:
     """Returns when the new claim or set is Ready, or else deletes it."""
-    is_copy = objects.kind == SET
-    creating = objects.begin_create({**spec, **WITHOUT_PODS} if is_copy else spec, annotations)
+    creating = objects.begin_create(spec, {_specs.CREATED_BY: maker})
     try:
-        created = deadline.result(creating)
-        _await_guest(objects, _start_copy(objects, created, spec, deadline) if is_copy else created, deadline)
+        _await_guest(objects, deadline.result(creating), deadline)
     except BaseException:
         objects.undo_create(creating)
         raise
@@ -85,7 +68,7 @@ def await_restricted(objects: Objects, found: Object, deadline: Deadline) -> Non
 def _check_snapshot(api: Api, manifest: Manifest) -> None:
     """Whoever may write snapshots could have replaced it after it was chosen."""
     if manifest.snapshot_uid:
-        found = records.get(api, f"cocoonsnapshots/{manifest.spec['fromSnapshot']}")
+        found = records.get(api, f"cocoonsnapshots/{manifest.spec.get('fromSnapshot') or manifest.spec['copyOf']['snapshotName']}")
         if not found or found["metadata"]["uid"] != manifest.snapshot_uid:
             raise Refusal(409, "the template was deleted while the sandbox started")
 
@@ -115,7 +98,7 @@ def create(api: Api, sandbox_id: str, manifest: Manifest, record: Record, *, mak
     deadline = objects.deadline(f"create from {record.template}", limits.START_SECONDS)
     spec = {**manifest.spec, **_specs.lifecycle(manifest.kind, PROVISIONAL_SECONDS)}
     try:
-        _start(objects, spec, {**manifest.annotations, _specs.CREATED_BY: maker}, deadline)
+        _start(objects, spec, maker, deadline)
     except SandboxGone:
         if end := spec.get("fork", {}).get("deadline"):
             raise Refusal(409, f"create from {record.template}: the sandbox was deleted before it was ready. It has "

@@ -21,7 +21,7 @@ def _manifest(call: Call, wanted: options.Create, names: list[str] | None) -> tu
     pool = snapshots.find_pool(call.api, wanted.template)
     if not pool and (built := build_routes.template_of(call, wanted.template)):
         call.allowance.need("template", 2 * records.memory_of(built.spec))
-        manifest = specs.set_from(snapshots.with_new_deadline(call.api, {"spec": built.spec}), names, wanted.env_vars)
+        manifest = specs.set_from(snapshots.with_new_deadline(call.api, built.spec), names, wanted.env_vars)
         return dataclasses.replace(manifest, snapshot_uid=built.snapshot_uid), True
     template = pool or snapshots.find_snapshot(call.api, wanted.template)
     call.allowance.need("template", 2 * records.memory_of(template))  # and the set that it becomes
@@ -29,8 +29,8 @@ def _manifest(call: Call, wanted: options.Create, names: list[str] | None) -> tu
         return specs.from_pool(pool, names, wanted.env_vars), True
     if build_store.LABEL in template["metadata"].get("labels", {}):
         raise Refusal(403, f"CocoonSnapshot {template['metadata']['name']} belongs to a build; use its template's name")
-    copy = snapshots.with_new_deadline(call.api, snapshots.template_of(template))
-    return specs.set_from(copy, names, wanted.env_vars), snapshots.had_public_source(call.api, template, call.sealer)
+    manifest = specs.set_from(snapshots.with_new_deadline(call.api, snapshots.template_of(template)), names, wanted.env_vars)
+    return dataclasses.replace(manifest, snapshot_uid=template["metadata"]["uid"]), snapshots.had_public_source(call.api, template, call.sealer)
 
 
 def create(call: Call) -> Response:

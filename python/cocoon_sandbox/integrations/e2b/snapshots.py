@@ -66,14 +66,18 @@ def take(entry: Entry, given_name: str, sealer: Sealer) -> Object:
         raise
 
 
+def request_for(snapshot: Object) -> Object:
+    """The spec of a copy, which the operator completes. It repeats the two fields that the server narrows or reports."""
+    inherited = snapshot["status"].get("forkTemplate", {}).get("spec", {})
+    return {**_specs.copy_of(snapshot["metadata"]["name"]), **{name: inherited[name] for name in ("egress", "fork") if name in inherited}}
+
+
 @contextlib.contextmanager
 def fork_template(entry: Entry) -> Iterator[Object]:
     """Its snapshot lasts for the block, and expires if the server dies."""
     objects, name = entry.objects(), random_name("fork")
     try:
-        spec, annotations = objects.prepare_fork(name, 2 * limits.START_SECONDS,
-                                                 objects.deadline("fork", limits.START_SECONDS))
-        yield {"metadata": {"annotations": annotations}, "spec": spec}
+        yield request_for(objects.prepare_fork(name, 2 * limits.START_SECONDS, objects.deadline("fork", limits.START_SECONDS)))
     finally:
         objects.discard(f"cocoonsnapshots/{name}")
 
@@ -95,7 +99,7 @@ def is_taken_by_sdk(api: Api, name: str) -> bool:
 
 
 def _names_secret(template: Object) -> bool:
-    spec, record = template["spec"], template.get("metadata", {}).get("annotations", {}).get(specs.CLAIM_RECORD, "{}")
+    spec, record = template["spec"], template.get("metadata", {}).get("annotations", {}).get(_specs.CLAIM_RECORD, "{}")
     # Whoever may create sets can write a record, so its items may have any shape.
     fields: set[str] = set()
     for text in (record, json.dumps([spec.get("agent", {}).get(name) for name in ("env", "envFrom")])):
@@ -113,7 +117,7 @@ def template_of(snapshot: Object) -> Object:
     if records.ID_LABEL not in snapshot["metadata"].get("labels", {}) and _names_secret(status["forkTemplate"]):
         raise Refusal(403, f"CocoonSnapshot {snapshot['metadata']['name']} names a Secret for a variable or credential, "
                            "and no SDK has taken it; name the snapshot and the Secret in the template of a CocoonPool")
-    return dict(status["forkTemplate"])
+    return request_for(snapshot)
 
 
 def _duration_of(api: Api, fork: Object) -> int | None:
@@ -125,13 +129,13 @@ def _duration_of(api: Api, fork: Object) -> int | None:
     return _values.whole_seconds(pool.get("spec", {}).get("maxClaimDuration", UNKNOWN_DURATION_SECONDS))
 
 
-def with_new_deadline(api: Api, template: Object) -> Object:
-    """For a copy of a named snapshot. It never ends before a deadline that the template has."""
-    fork = template["spec"].get("fork", {})
+def with_new_deadline(api: Api, spec: Object) -> Object:
+    """For a copy of a named snapshot. It never ends before a deadline that the spec has."""
+    fork = spec.get("fork", {})
     if not (seconds := _duration_of(api, fork)):
-        return template
+        return spec
     deadline = max(specs.time_after(min(seconds, _values.YEAR_SECONDS) + 1, "seconds"), fork.get("deadline", ""))
-    return {**template, "spec": {**template["spec"], "fork": {**fork, "deadline": deadline, "durationSeconds": seconds}}}
+    return {**spec, "fork": {**fork, "deadline": deadline, "durationSeconds": seconds}}
 
 
 def delete(api: Api, name: str) -> None:

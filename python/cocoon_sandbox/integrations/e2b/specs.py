@@ -1,18 +1,15 @@
 """From E2B's options to the spec of a claim or set. An option can narrow what a template allows, never widen it. Pure."""
-import copy
 import dataclasses
 import datetime
-import json
 import re
 
 from ... import _specs
-from ..._api import GROUP, Object
+from ..._api import Object
 from .errors import Refusal, not_supported
 from .options import Create, NetworkUpdate
 
 ALL_TRAFFIC = "0.0.0.0/0"
 WEB_PORTS = (80, 443)  # those to which E2B applies a list of names
-CLAIM_RECORD = f"{GROUP}/claim-record"
 _DOMAIN = re.compile(r"(\*\.)?([-a-z0-9_]{1,63}\.){0,30}[a-z][-a-z0-9]{0,62}")
 
 
@@ -21,8 +18,7 @@ class Manifest:
     """A claim on a pool, or a set that is a copy of another sandbox."""
     kind: str
     spec: Object
-    annotations: Object = dataclasses.field(default_factory=dict)
-    snapshot_uid: str = ""  # if given, spec.fromSnapshot must be that object until the guest runs
+    snapshot_uid: str = ""  # if given, the snapshot must be that object until the guest runs
     widest: Object | None = None  # spec.egress of its template, which no update may exceed; None allows every name
 
 
@@ -85,21 +81,15 @@ def updated_egress(widest: Object | None, names: list[str] | None) -> Object | N
     return widest if names is None else {"domains": _narrowed_list(widest, names)}
 
 
-def _with_variables(holder: Object, variables: dict[str, str]) -> Object:
-    kept = [item for item in holder.get("env", []) if item["name"] not in variables]
-    return {**holder, "env": kept + _specs.variables(variables, (), ())["env"]}
-
-
 def set_from(template: Object, names: list[str] | None = None, variables: dict[str, str] | None = None) -> Manifest:
-    """`template` is a snapshot's forkTemplate."""
-    spec, annotations = copy.deepcopy(template["spec"]), dict(template.get("metadata", {}).get("annotations", {}))
+    """`template` is the spec of a build's sandbox, or from snapshots.request_for()."""
+    spec, holder = {**template, "denyIngress": True}, "agent" if "agent" in template else "copyOf"
     if names is not None:
         spec["egress"] = _specs.without_empty({"domains": _narrowed_list(spec.get("egress"), names)})
-    if variables and CLAIM_RECORD in annotations:  # it overrides the spec
-        annotations[CLAIM_RECORD] = json.dumps(_with_variables(json.loads(annotations[CLAIM_RECORD]), variables))
-    elif variables:
-        spec["agent"] = _with_variables(spec["agent"], variables)
-    return Manifest("CocoonSet", {**spec, "denyIngress": True}, annotations, widest=template["spec"].get("egress"))
+    if variables:
+        kept = [item for item in spec[holder].get("env", []) if item["name"] not in variables]
+        spec[holder] = {**spec[holder], "env": kept + _specs.variables(variables, (), ())["env"]}
+    return Manifest("CocoonSet", spec, widest=template.get("egress"))
 
 
 def from_pool(pool: Object, names: list[str] | None, variables: dict[str, str]) -> Manifest:

@@ -340,7 +340,7 @@ SUITES = [
     Suite("full-size-disks", "FULL_SIZE=1 python3 test/vm/qemu_storage.py rewrites_a_large_file_at_full_size_on_the_{distribution,bundle}",
           CAMPAIGN, 3600, "", VMS, "vms"),
     vm("qemu-mounts", 300, f"{QEMU}machine/mounts {QEMU}machine/layer {GUEST}init/mount",
-       samples=release(60, "a_guest_of_0_7_0_gets_no_mounts")),
+       samples=ci(30, "mounts_sixteen_that_root_cannot_change") + release(60, "a_guest_of_0_7_0_gets_no_mounts")),
     vm("mounts", 600, f"{LIB}api/mounts {LIB}meta/mounts", samples=release(100, "an_edit_reboots_with_the_files")),
     vm("qemu-guard", 80, f"{QEMU} {VK}provider/monitor/", check=CI),
     vm("qemu-compact", 300, QEMU, samples=release(60, "survives_a_compaction_that_is_killed")),
@@ -503,7 +503,8 @@ PROMISES = {
         "Ordinary container images boot as VMs": "real-vm:resumes_from_the_registry_alone up-first",
         "Guests can be rolled back": "named-snapshots:rollback_v3 story",
         "Idle guests are suspended": "idle:exec_resumes_a_retained_set idle:traffic_keeps_a_set_awake_without_writes",
-        "Sandboxes can be built from a Dockerfile, share read-only data, and be exported": "story",
+        "Sandboxes can be built from a Dockerfile, share read-only data, and be exported":
+            "story qemu-mounts:mounts_sixteen_that_root_cannot_change",
         "A server supports E2B's Python SDK": "e2b:life_of_a_sandbox story",
         "A server supports E2B's TypeScript SDK": "e2b-typescript",
         "Sandboxes run notebook cells": "cells:cells_of_the_client",

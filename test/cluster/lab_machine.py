@@ -28,9 +28,9 @@ def mac_bytes(mac):
     return bytes.fromhex(mac.replace(":", ""))
 
 
-def udp_packet(source, destination, payload):
-    """An IPv4 packet between two (address, port)."""
-    header = struct.pack("!BBHIBBH4s4s", 0x45, 0, 28 + len(payload), 0, 64, 17, 0, socket.inet_aton(source[0]),
+def udp_packet(source, destination, payload, protocol=socket.IPPROTO_UDP):
+    """An IPv4 packet between two (address, port). Only a raw socket accepts one that claims another protocol."""
+    header = struct.pack("!BBHIBBH4s4s", 0x45, 0, 28 + len(payload), 0, 64, protocol, 0, socket.inet_aton(source[0]),
                          socket.inet_aton(destination[0]))
     checksum = -sum(struct.unpack("!10H", header)) % 0xFFFF
     return (header[:10] + struct.pack("!H", checksum) + header[12:]

@@ -135,6 +135,13 @@ def forgery(case):
         guest.send_udp(mac, (address, 7000), b"honest")
         wait("the honest datagram", PATIENCE, lambda listener=listener: (guest.address, b"honest") in listener.received)
         expect(f"datagrams at {address}", listener.received, [(guest.address, b"honest")])
+    with victim.socket(socket.SOCK_RAW, protocol=socket.IPPROTO_TCP) as capture:  # TCP has a shorter way through the rules
+        capture.settimeout(PATIENCE)
+        syn = struct.pack("!4xBB6x", 5 << 4, 2)  # what follows the first eight bytes of a header
+        for source in (f"{host.subnet}.200", guest.address):
+            guest.send_frame(victim.mac, 0x0800, udp_packet((source, 1), (victim.address, 7000), syn, socket.IPPROTO_TCP))
+        senders = (sender for data, (sender, _) in iter(lambda: capture.recvfrom(100), None) if data.endswith(syn))
+        expect("the sender of the first segment", next(senders), guest.address)
 
     expect("the bridge has learned the forged MAC", FORGED_MAC in host.machine.run("bridge", "fdb", "show"), False)
     guest.claim_address(victim.address)

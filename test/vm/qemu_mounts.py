@@ -60,7 +60,7 @@ def mounts_sixteen_that_root_cannot_change(one, _two):
     name = import_data(one)
     others = {f"/many/{number}": "" for number in range(12)}
     run(one, "writer", name, {"/mnt/data": "", "/tmp/with space": "sub dir", "/var/lib/docker/x": "link", "/" + "l" * 254: "", **others})
-    expect("the image's files", shell(one, "writer", "ls -A /mnt/data").splitlines(), ["boot", "file", "link", "sub dir"])
+    expect("the image's files", shell(one, "writer", "ls -A /mnt/data").splitlines(), ["boot", "file", "link", "loop", "sub dir"])
     expect("subPaths", shell(one, "writer", "cat '/tmp/with space/inner' /var/lib/docker/x/inner"), "innerinner")
     options = [set(line.split()[3].split(",")) for line in shell(one, "writer", "grep squashfs /proc/mounts | grep -v /dev/vda").splitlines()]
     expect("restricted mounts", [{"ro", "nosuid", "nodev"} <= found for found in options], [True] * 16)

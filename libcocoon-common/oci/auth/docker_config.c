@@ -148,7 +148,8 @@ static CC_YIELDS int search_file(const struct lookup *lookup, const char *path, 
     return rc;
 }
 
-/* A file in DOCKER_CONFIG is how a daemon is given its logins, so it gets no others. */
+/* A file in DOCKER_CONFIG is how a daemon is given its logins, so it gets no others. Without that file it may
+ * use its cloud account, which a login that root once made by hand must not replace. */
 static CC_YIELDS int search_files(const struct lookup *lookup, bool *ret_found, struct cc_registry_credentials *ret,
                                   struct cc_err *err) {
     const char *stated = below(lookup, "DOCKER_CONFIG", "/config.json");
@@ -156,9 +157,10 @@ static CC_YIELDS int search_files(const struct lookup *lookup, bool *ret_found, 
         stated ? NULL : below(lookup, "HOME", "/.docker/config.json"),
         below(lookup, "REGISTRY_AUTH_FILE", ""),
         cc_text_or(below(lookup, "XDG_RUNTIME_DIR", "/containers/auth.json"),
-                   cc_arena_printf(lookup->arena, "/run/containers/%u/auth.json", getuid())),
-        cc_text_or(below(lookup, "XDG_CONFIG_HOME", "/containers/auth.json"),
-                   below(lookup, "HOME", "/.config/containers/auth.json")),
+                   stated ? NULL : cc_arena_printf(lookup->arena, "/run/containers/%u/auth.json", getuid())),
+        stated ? NULL
+               : cc_text_or(below(lookup, "XDG_CONFIG_HOME", "/containers/auth.json"),
+                            below(lookup, "HOME", "/.config/containers/auth.json")),
     };
     int rc = 0;
 

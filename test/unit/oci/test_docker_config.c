@@ -139,6 +139,8 @@ START_TEST(docker_config__a_file_without_the_registry_hides_no_other) {
     ck_assert_str_eq(found.username, "lasting");
     ck_assert_int_eq(find(moved), 0);
     ck_assert_str_eq(found.username, "lasting");
+    ck_assert_int_eq(find((const char *const[]){"HOME", "%s/home", "DOCKER_CONFIG", "%s/run", NULL}), 0);
+    ck_assert_str_eq(found.username, "");
 }
 END_TEST
 
@@ -154,6 +156,8 @@ START_TEST(docker_config__skopeo_login_without_a_runtime_directory) {
     ck_assert_int_eq(find(NULL), 0);
     ck_assert_str_eq(found.username, "u");
     ck_assert_int_eq(find(env), 0);
+    ck_assert_str_eq(found.username, "");
+    ck_assert_int_eq(find((const char *const[]){"DOCKER_CONFIG", "%s/other", NULL}), 0);
     ck_assert_str_eq(found.username, "");
 }
 END_TEST

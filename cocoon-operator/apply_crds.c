@@ -245,7 +245,9 @@ CC_YIELDS static int check_upgrade(struct program *program, const struct cc_kube
     if (!is_refused)
         return 0;
     if (revision == REVISION_DEPLOYED)
-        fputs("This rollback would change registry.url. To roll back nonetheless, add --no-hooks.\n", stderr);
+        fputs("This rollback would change registry.url. To keep the present one, set it in a `helm upgrade` with that "
+              "revision's chart and values. To accept the loss, add --no-hooks.\n",
+              stderr);
     if (revision == REVISION_UNRECORDED)
         fprintf(stderr,
                 "This rollback is checked like an upgrade, because Helm's record, the Secret %s, is missing.\n"

@@ -92,6 +92,8 @@ CC_YIELDS static int check_fleet(const struct cc_kube *kube, const json_t *wante
         return rc;
     upgrade.installed = (struct cc_upgrade_workloads){container_of(deployment), container_of(agents)};
     upgrade.installed_release = release_of(deployment);
+    upgrade.installed_environments = cc_json_text(cc_json_path(deployment, "metadata", "annotations", NULL),
+                                                  "cocoonstack.io/environment-namespaces");
     upgrade.network = (const struct cc_host_table *)network;
     upgrade.recorded_runtime = cc_text_or(
         cc_json_text(cc_json_path(secret, "metadata", "annotations", NULL), "cocoonstack.io/runtime"), "cli");

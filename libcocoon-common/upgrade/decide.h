@@ -26,7 +26,8 @@ struct cc_upgrade_workloads {
 struct cc_upgrade {
     struct cc_arena *arena;
     struct cc_upgrade_workloads installed, wanted;
-    const char *installed_release; /* of the chart, by a label of the operator's Deployment; NULL = unknown */
+    const char *installed_release;      /* of the chart, by a label of the operator's Deployment; NULL = unknown */
+    const char *installed_environments; /* node.environmentNamespaces, by an annotation there; NULL = unknown */
     const json_t *values; /* those of the chart that no workload shows, as strings; "" = the user has not set it */
     const struct cc_host_table *network; /* the Secret cocoon-host-network; NULL if it is absent */
     const char *recorded_runtime;        /* by that Secret */

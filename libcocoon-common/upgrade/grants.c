@@ -8,6 +8,7 @@
 #include "upgrade/confirm.h"
 
 #define FORMAT(...) cc_arena_printf(upgrade->arena, __VA_ARGS__)
+#define ENVIRONMENTS "node.environmentNamespaces"
 #define NO_NEW_GUEST "no guest that needs that could start"
 
 static const struct grant {
@@ -27,12 +28,16 @@ static const struct grant {
     {"node.allowed.imageRegistries", "VK_ALLOWED_IMAGE_REGISTRIES", .harm = NO_NEW_GUEST},
     {"node.allowed.networks", "VK_ALLOWED_NETWORKS", .harm = NO_NEW_GUEST},
     {"node.allowed.staticIPs", "VK_ALLOWED_STATIC_IPS", .harm = NO_NEW_GUEST},
-    {"node.environmentNamespaces", "VK_EGRESS_CA_SECRET",
-     .harm = "guests would get no Secrets, ConfigMaps or credentials",
-     .remedy = "set node.environmentNamespaces as before"},
     {"node.approveCertificates", .flag = "--approve-certificates=",
      .harm = "exec would fail once the agents' certificates expire", .remedy = "set node.approveCertificates=true"},
 };
+
+static const struct grant environments = {ENVIRONMENTS,
+                                          .harm = "guests there would get no Secrets, ConfigMaps or credentials"};
+/* The chart of 0.8.0 shows only whether that list is empty. */
+static const struct grant any_environment = {ENVIRONMENTS, "VK_EGRESS_CA_SECRET",
+                                             .harm = "guests would get no Secrets, ConfigMaps or credentials",
+                                             .remedy = "set " ENVIRONMENTS " as before"};
 
 static struct cc_strlist items_of(const char *list, struct cc_arena *arena) {
     struct cc_strlist items = {0};
@@ -86,23 +91,31 @@ static void check_list(const struct cc_upgrade *upgrade, const struct grant *gra
                         message);
 }
 
+static void check_grant(const struct cc_upgrade *upgrade, const struct grant *grant, json_t *findings) {
+    bool is_of_agents = grant->variable && upgrade->installed.agent && upgrade->wanted.agent;
+    const char *setting = is_of_agents ? grant->variable : grant->flag;
+
+    if (!setting)
+        return;
+    const char *installed =
+        cc_upgrade_setting(is_of_agents ? upgrade->installed.agent : upgrade->installed.manager, setting);
+    const char *wanted = cc_upgrade_setting(is_of_agents ? upgrade->wanted.agent : upgrade->wanted.manager, setting);
+
+    if (!grant->remedy)
+        check_list(upgrade, grant, installed, wanted, findings);
+    else if (*installed && !*wanted)
+        cc_upgrade_add_loss(findings, FORMAT("the values no longer have %s, so %s", grant->name, grant->harm),
+                            grant->remedy, grant->name);
+}
+
 void cc_upgrade_check_grants(const struct cc_upgrade *upgrade, json_t *findings) {
-    for (size_t i = 0; upgrade->nodes.all.count > 0 && i < CC_ARRAY_LENGTH(grants); i++) {
-        const struct grant *grant = &grants[i];
-        bool is_of_agents = grant->variable && upgrade->installed.agent && upgrade->wanted.agent;
-        const char *setting = is_of_agents ? grant->variable : grant->flag;
-
-        if (!setting)
-            continue;
-        const char *installed =
-            cc_upgrade_setting(is_of_agents ? upgrade->installed.agent : upgrade->installed.manager, setting);
-        const char *wanted =
-            cc_upgrade_setting(is_of_agents ? upgrade->wanted.agent : upgrade->wanted.manager, setting);
-
-        if (!grant->remedy)
-            check_list(upgrade, grant, installed, wanted, findings);
-        else if (*installed && !*wanted)
-            cc_upgrade_add_loss(findings, FORMAT("the values no longer have %s, so %s", grant->name, grant->harm),
-                                grant->remedy, grant->name);
-    }
+    if (upgrade->nodes.all.count == 0)
+        return;
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(grants); i++)
+        check_grant(upgrade, &grants[i], findings);
+    if (upgrade->installed_environments)
+        check_list(upgrade, &environments, upgrade->installed_environments,
+                   cc_text_or(cc_json_text(upgrade->values, ENVIRONMENTS), ""), findings);
+    else
+        check_grant(upgrade, &any_environment, findings);
 }

@@ -12,15 +12,18 @@
 #include "meta/epoch.h"
 #include "meta/keys.h"
 #include "meta/records.h"
+#include "meta/vm_name.h"
 #include "oci/reference.h"
 
 #define READS_AT_ONCE 16
+#define REPOSITORY_BYTES_MAX 255                         /* no registry has a longer name */
 #define PREPARED_PREFIX "cocoonstack.snapshot.prepared-" /* of the annotations that name a REPOSITORY:TAG */
 
 struct cc_upgrade_need {
     const char *repository, *tag; /* a tag of "" stands for any */
     const char *owner;
     const char *recorded; /* a cc_memory_id, or "" */
+    bool is_named_by_tenant;
 };
 
 void cc_upgrade_needs_done(struct cc_upgrade_needs *needs) {
@@ -39,7 +42,7 @@ static void add(struct cc_upgrade_needs *needs, struct cc_upgrade_need need) {
     struct cc_arena *arena = &needs->arena;
     const char *name = need.repository && need.tag ? name_of(need, &scratch) : "";
 
-    if (!cc_ref_is_relative(name) || cc_json_bool(needs->seen, name))
+    if (!cc_ref_is_relative(name) || strlen(need.repository) > REPOSITORY_BYTES_MAX || cc_json_bool(needs->seen, name))
         return;
     if (!needs->seen)
         needs->seen = json_object();
@@ -49,12 +52,11 @@ static void add(struct cc_upgrade_needs *needs, struct cc_upgrade_need need) {
         needs->items = cc_xrealloc(needs->items, (needs->count ? 2 * needs->count : 1) * sizeof *needs->items);
     needs->items[needs->count++] = (struct cc_upgrade_need){
         cc_arena_strdup(arena, need.repository), cc_arena_strdup(arena, need.tag), cc_arena_strdup(arena, need.owner),
-        cc_arena_strdup(arena, cc_text_or(need.recorded, ""))};
+        cc_arena_strdup(arena, cc_text_or(need.recorded, "")), need.is_named_by_tenant};
 }
 
-static void add_reference(struct cc_upgrade_needs *needs, const char *reference, const char *owner) {
+static void add_reference(struct cc_upgrade_needs *needs, const char *reference, struct cc_upgrade_need need) {
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
-    struct cc_upgrade_need need = {.owner = owner};
 
     cc_ref_split(cc_text_or(reference, ""), &arena, &need.repository, &need.tag);
     add(needs, need);
@@ -93,9 +95,9 @@ static void add_hibernated_guests(const struct object *set) {
         const char *pod_name = cc_text_or(cc_json_text(guest, "podName"), "");
 
         if (cc_json_bool(guest, "hibernated"))
-            add(set->needs,
-                (struct cc_upgrade_need){cc_reclaim_vm_name(&names, set->namespace, pod_name, set->arena),
-                                         CC_TAG_HIBERNATE, set->owner, recorded_memory(set, record, pod_name)});
+            add(set->needs, (struct cc_upgrade_need){cc_reclaim_vm_name(&names, set->namespace, pod_name, set->arena),
+                                                     CC_TAG_HIBERNATE, set->owner,
+                                                     .recorded = recorded_memory(set, record, pod_name)});
     }
 }
 
@@ -110,11 +112,13 @@ static void add_copies(const struct object *set, const char *list) {
 
 static void add_source(const struct object *set, const json_t *vm, const char *default_mode) {
     if (cc_text_equal(cc_text_or(cc_json_text(vm, "mode"), default_mode), "clone"))
-        add_reference(set->needs, cc_json_text(vm, "image"), set->owner);
+        add_reference(set->needs, cc_json_text(vm, "image"),
+                      (struct cc_upgrade_need){.owner = set->owner, .is_named_by_tenant = true});
 }
 
 static void add_set(const struct object *set) {
-    const json_t *toolbox;
+    json_t *has_guest cc_cleanup(cc_json_decref_p) = json_object();
+    const json_t *guest, *toolbox;
     size_t i;
 
     add_hibernated_guests(set);
@@ -125,8 +129,12 @@ static void add_set(const struct object *set) {
         !cc_text_is_empty(cc_json_text(set->spec, "fromSnapshot")))
         return;
     add_source(set, cc_json_member(set->spec, "agent"), "clone");
+    json_array_foreach (cc_json_member(set->status, "guests"), i, guest)
+        cc_json_set_bool(has_guest, cc_text_or(cc_json_text(guest, "podName"), ""), true);
     json_array_foreach (cc_json_member(set->spec, "toolboxes"), i, toolbox)
-        add_source(set, toolbox, "run");
+        if (cc_json_bool(has_guest,
+                         cc_toolbox_pod_name(set->name, cc_text_or(cc_json_text(toolbox, "name"), ""), set->arena)))
+            add_source(set, toolbox, "run");
 }
 
 static void add_snapshot(const struct object *snapshot) {
@@ -155,8 +163,9 @@ static void add_pod(const struct object *pod) {
         if (cc_text_equal(cc_json_text(owner, "kind"), cc_cocoonset_resource.kind))
             return;
     if (cc_text_equal(cc_json_text(pod->annotations, CC_KEY_LIFECYCLE_STATE), CC_STATE_HIBERNATED))
-        add(pod->needs, (struct cc_upgrade_need){cc_json_text(pod->annotations, CC_KEY_VM_NAME), CC_TAG_HIBERNATE,
-                                                 pod->owner, cc_json_text(pod->annotations, CC_KEY_SNAPSHOT)});
+        add(pod->needs,
+            (struct cc_upgrade_need){cc_json_text(pod->annotations, CC_KEY_VM_NAME), CC_TAG_HIBERNATE, pod->owner,
+                                     .recorded = cc_json_text(pod->annotations, CC_KEY_SNAPSHOT)});
 }
 
 struct kind {
@@ -227,7 +236,7 @@ CC_YIELDS static int read_tag(struct search *search, struct cc_upgrade_need need
     /* No owner is named, because which of the snapshots that share an image is read first varies. */
     for (size_t i = 0; i < annotations.count; i++)
         if (cc_text_starts_with(annotations.items[i].key, PREPARED_PREFIX))
-            add_reference(search->needs, annotations.items[i].value, "a snapshot");
+            add_reference(search->needs, annotations.items[i].value, (struct cc_upgrade_need){.owner = "a snapshot"});
     return 0;
 }
 
@@ -237,11 +246,19 @@ CC_YIELDS static int search_one(void *ctx, size_t number, struct cc_err *err) {
     const struct cc_upgrade_need need = search->needs->items[search->first + number];
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist tags = {0};
+    struct cc_err why = {0};
     const char *note = "";
     int rc = !registry   ? 0
-             : *need.tag ? read_tag(search, need, &note, err)
-                         : registry->ops->list_tags(registry->ctx, need.repository, &arena, &tags, err);
+             : *need.tag ? read_tag(search, need, &note, &why)
+                         : registry->ops->list_tags(registry->ctx, need.repository, &arena, &tags, &why);
 
+    /* A tenant can choose a name that the registry refuses. That must not hide what else it lacks. */
+    if (need.is_named_by_tenant && (rc == CC_INVALID || rc == CC_DENIED || rc == CC_PROTOCOL || rc == CC_LIMIT)) {
+        note = " (it cannot be read)";
+        rc = 0;
+    }
+    if (rc != 0 && err)
+        *err = why;
     if (rc == 0 && note && tags.count == 0)
         cc_strlist_add(&search->missing, &search->needs->arena,
                        cc_arena_printf(&search->needs->arena, "%s of %s%s", name_of(need, &arena), need.owner, note));

@@ -28,7 +28,8 @@ void cc_upgrade_needs_done(struct cc_upgrade_needs *needs);
 CC_YIELDS CC_MUST_USE int cc_upgrade_needs_read(struct cc_upgrade_needs *needs, const struct cc_kube *kube,
                                                 struct cc_err *err);
 /* *ret: "REPOSITORY:TAG of KIND NAMESPACE/NAME" for each that is absent or outdated, sorted, in the needs' arena.
- * registry: NULL for `none`, which lacks all. Errors: those of the registry. */
+ * registry: NULL for `none`, which lacks all. Errors: those of the registry, but a golden snapshot that it refuses
+ * counts as absent. */
 CC_YIELDS CC_MUST_USE int cc_upgrade_needs_find_missing(struct cc_upgrade_needs *needs,
                                                         const struct cc_registry *registry, struct cc_strlist *ret,
                                                         struct cc_err *err);

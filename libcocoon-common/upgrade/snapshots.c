@@ -72,7 +72,7 @@ int cc_upgrade_check_snapshots(const struct cc_kube *kube, const char *installed
     struct cc_strlist missing = {0};
     struct cc_err why = {0};
 
-    if (is_same_place(from, to))
+    if (*installed && is_same_place(from, to))
         return 0;
     int rc = cc_upgrade_needs_read(&needs, kube, err);
 
@@ -82,6 +82,7 @@ int cc_upgrade_check_snapshots(const struct cc_kube *kube, const char *installed
         from.host ? cc_arena_printf(arena, "set registry.url=%s, or first copy the snapshots as " MOVING " describes",
                                     installed)
         : *installed ? "first resume the hibernated guests, whose snapshots are only on their hosts"
+        : !to.host   ? "set registry.url as before. If it was none before, nothing is lost"
                      : "set registry.url as before, or first copy the snapshots as " MOVING " describes";
 
     if (find_missing(&needs, to, &missing, &why) != 0) {

@@ -2,6 +2,7 @@
 """The check before an upgrade, on a real control plane whose installed objects come from the chart of 0.8.0. There is no kubelet,
 so the test writes the virtual Nodes, and runs the hook's command itself, with the hook's account and files."""
 import base64
+import contextlib
 import hashlib
 import json
 import os
@@ -27,6 +28,7 @@ INSTALLED = {"Deployment": f"/apis/apps/v1/namespaces/{SYSTEM}/deployments", "Da
              "Secret": f"/api/v1/namespaces/{AGENTS}/secrets"}
 NAMES = {"Deployment": "cocoon-operator", "DaemonSet": "vk-cocoon", "Secret": "cocoon-host-network"}
 BY_HAND = "hosts.prepare=false,node.guestNetwork.cidrs={10.90.0.0/16}"
+SETS = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
 POLICY = "pods.validate.cocoonstack.io"
 
 
@@ -208,16 +210,74 @@ def dropped_ranges_and_approvals(fleet):
     fleet.upgrade(confirmed, "set hosts.podCIDRs")  # Helm has stored the value
 
 
+def dropped_environment_namespaces(fleet):
+    both = "node.environmentNamespaces={a,b}"
+    fleet.install(f"--set={both}")
+    fleet.upgrade(both)
+    fleet.upgrade("", "set node.environmentNamespaces as before")
+    fleet.uninstall("Deployment")
+    fleet.api.must("POST", INSTALLED["Deployment"], fleet.render(CHART, f"--set={both}")[1]["Deployment", "cocoon-operator"])
+    fleet.upgrade("node.environmentNamespaces={c,b,a}")
+    fleet.upgrade("", f"set {both}")
+    refusal = fleet.upgrade("node.environmentNamespaces={a}", f"set {both}")
+    fleet.upgrade(f"node.environmentNamespaces={{a}},{confirmation(refusal)}")
+
+
+@contextlib.contextmanager
+def paused_set(fleet, name, **agent):
+    fleet.api.must("POST", SETS, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": name},
+                                  "spec": {"suspend": True, "agent": agent or {"mode": "run", "image": "a"}}})
+    try:
+        fleet.api.merge(f"{SETS}/{name}/status", {"status": {"guests": [{"podName": f"{name}-0", "hibernated": True}]}})
+        yield
+    finally:
+        fleet.api.must("DELETE", f"{SETS}/{name}")
+
+
+def installation_over_paused_guests(fleet):
+    """Their hosts may all have been removed."""
+    def events():
+        text = subprocess.check_output([fleet.helm, "template", "cocoon", CHART, *COMMON, "--dry-run=server",
+                                        "--disable-openapi-validation", "--take-ownership", "-s", "templates/crd-upgrade.yaml"], env=fleet.env)
+        return next(each for each in yaml.safe_load_all(text) if each["kind"] == "Job")["metadata"]["annotations"]["helm.sh/hook"]
+    fleet.uninstall(*INSTALLED)
+    fleet.api.must("DELETE", "/api/v1/nodes")
+    expect("the hook's events in an empty cluster", events(), "pre-upgrade")
+    fleet.upgrade("registry.url=none")
+    with paused_set(fleet, "paused"):
+        expect("the hook's events", events(), "pre-install,pre-upgrade")
+        refusal = fleet.upgrade("registry.url=none", "set registry.url as before")
+        fleet.upgrade(f"registry.url=none,{confirmation(refusal)}")
+        fleet.install("--set=registry.url=none")
+        fleet.upgrade("registry.url=none")
+
+
+def a_tenants_image_hides_no_loss(fleet):
+    """Each name is too long for a repository: one by itself, and one below registry.url."""
+    fleet.install()
+    with paused_set(fleet, "long", mode="clone", image="a" * 253), paused_set(fleet, "longer", mode="clone", image="b" * 300):
+        fleet.upgrade("")
+        refusal = fleet.upgrade(f"registry.open=true,registry.url={fleet.oci_registry}/typo", "Moving to another registry")
+        expect_in("the refusal", ":hibernate of CocoonSet default/longer", refusal)
+        expect("the longer name is quoted", "b" * 20 in refusal, False)
+
+
+def a_second_copy_after_the_move(fleet):
+    """It would replace newer snapshots. Without the refusal, the script would run CATALOG."""
+    fleet.install("--set=registry.url=http://127.0.0.1:2/new/")
+    for new, output in (("127.0.0.1:2/new", "already uses"), ("127.0.0.1:2/newer", "the catalog")):
+        done = subprocess.run([REPO / "examples/scripts/copy-registry.sh"], capture_output=True, text=True,
+                              env=dict(fleet.env, OLD="127.0.0.1:1/old", NEW=new, CATALOG="echo the catalog >&2; false"))
+        expect(f"the script's status and output: {done.stderr}", (done.returncode, output in done.stderr), (1, True))
+
+
 def stored_snapshots(fleet):
     """test_manual.py has real guests, and moves them."""
-    sets = "/apis/cocoonset.cocoonstack.io/v1/namespaces/default/cocoonsets"
     old, typo = (f"registry.open=true,registry.url={url}" for url in (fleet.oci_registry, f"{fleet.oci_registry}/typo"))
     fleet.install(f"--set={old}")
     fleet.upgrade(typo)
-    fleet.api.must("POST", sets, {"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "paused"},
-                                  "spec": {"suspend": True, "agent": {"mode": "run", "image": "a"}}})
-    try:
-        fleet.api.merge(f"{sets}/paused/status", {"status": {"guests": [{"podName": "paused-0", "hibernated": True}]}})
+    with paused_set(fleet, "paused"), contextlib.ExitStack() as cleanup:
+        cleanup.callback(fleet.api.call, "DELETE", f"/api/v1/namespaces/{SYSTEM}/secrets/sh.helm.release.v1.cocoon.v1")
         refusal = fleet.upgrade(typo, f"set registry.url={fleet.oci_registry},")
         expect_in("the refusal", ":hibernate of CocoonSet default/paused", refusal)
         fleet.upgrade(f"{typo},{confirmation(refusal)}")
@@ -229,9 +289,7 @@ def stored_snapshots(fleet):
         objects = fleet.render(CHART, f"--set=crds.upgrade=false,{typo}")[1]
         hook = fleet.run_hook(objects["Job", "cocoon-rollback-crds"]["spec"]["template"]["spec"]["containers"][0], objects["ConfigMap", HOOK]["data"])
         expect(f"the status of a rollback to that address: {hook.stderr}", (hook.returncode, "--no-hooks" in hook.stderr), (3, True))
-    finally:
-        fleet.api.must("DELETE", f"{sets}/paused")
-        fleet.api.call("DELETE", f"/api/v1/namespaces/{SYSTEM}/secrets/sh.helm.release.v1.cocoon.v1")
+        expect_in("the remedy, since a rollback takes no values", "helm upgrade", hook.stderr)
 
 
 def enforcement(fleet):
@@ -330,8 +388,9 @@ def tenants_and_rights(fleet):
 
 def main():
     chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, dropped_ranges_and_approvals,
-                     stored_snapshots, enforcement, emulation, registry_access, exempt_namespaces, rollback_without_a_record,
-                     tenants_and_rights])
+                     dropped_environment_namespaces, installation_over_paused_guests, a_tenants_image_hides_no_loss,
+                     a_second_copy_after_the_move, stored_snapshots, enforcement, emulation, registry_access, exempt_namespaces,
+                     rollback_without_a_record, tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     os.environ["KUBE_CONTROLLER_FLAGS"] = "--controllers=*,-node-lifecycle-controller"  # no kubelet keeps the Nodes Ready

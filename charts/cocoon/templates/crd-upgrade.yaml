@@ -1,11 +1,16 @@
 {{- /* The hook checks that an upgrade does not harm the fleet (docs/reference/upgrade.md#during-the-upgrade). It then applies crds/, which Helm
        itself installs only once. Its account exists only as long as the hook. */ -}}
 {{- $labels := include "cocoon.labels" . }}
-{{- /* An installation over existing virtual Nodes is an upgrade too. Argo CD has no lookup, but runs pre-upgrade hooks at each sync. */}}
+{{- /* An installation over existing virtual Nodes, sets or snapshots is an upgrade too. Argo CD has no lookup, but runs pre-upgrade hooks at each sync. */}}
 {{- $events := "pre-upgrade" }}
 {{- if .Release.IsInstall }}
 {{- range (lookup "v1" "Node" "" "").items }}
 {{- if hasKey (.metadata.labels | default dict) "cocoonstack.io/pool" }}{{ $events = "pre-install,pre-upgrade" }}{{ end }}
+{{- end }}
+{{- range list "CocoonSet" "CocoonSnapshot" }}
+{{- if and (eq $events "pre-upgrade") ($.Capabilities.APIVersions.Has (print "cocoonset.cocoonstack.io/v1/" .)) }}
+{{- if (lookup "cocoonset.cocoonstack.io/v1" . "" "").items }}{{ $events = "pre-install,pre-upgrade" }}{{ end }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- $hook := include "cocoon.hook.upgrade" . | replace "pre-upgrade" $events }}
@@ -13,6 +18,7 @@
 {{- $mode := .Values.encryption.mode }}
 {{- $values := dict "encryption.mode" (kindIs "bool" $mode | ternary "Off" ($mode | default ""))
                     "node.guestNetwork.cidrs" (join "," .Values.node.guestNetwork.cidrs)
+                    "node.environmentNamespaces" (join "," .Values.node.environmentNamespaces)
                     "upgrade.confirm" ((.Values.upgrade).confirm | default "") }}
 {{- if include "cocoon.hosts.enabled" . }}{{ $_ := set $values "hosts.runtime" (include "cocoon.hosts.runtime" .) }}{{ end }}
 {{- $upgrade := dict "namespace" .Release.Namespace "values" $values }}

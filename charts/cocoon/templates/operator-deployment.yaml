@@ -5,6 +5,9 @@ metadata:
   name: cocoon-operator
   namespace: {{ .Release.Namespace }}
   labels: {{- include "cocoon.operator.labels" . | nindent 4 }}
+  annotations:
+    # For the check of the next upgrade. The Roles in those namespaces are no record, since tenants can create their like.
+    cocoonstack.io/environment-namespaces: {{ join "," .Values.node.environmentNamespaces | quote }}
 spec:
   replicas: {{ $o.replicas }}
   selector:

@@ -27,6 +27,7 @@
     "{'apiVersion':'v1','kind':'Pod'," METADATA(metadata ",'annotations':{'" CC_KEY_VM_NAME                            \
                                                          "':'x','" CC_KEY_LIFECYCLE_STATE "':'" state "'}") "}"
 #define RUN "'agent':{'mode':'run','image':'busybox'}"
+#define TOOLBOXES ",'toolboxes':[{'name':'run','image':'i'},{'name':'clone','mode':'clone','image':'g:v1'}]"
 #define RUNNING "'guests':[{'podName':'a-0'}]"
 #define PAUSED "'guests':[{'podName':'a-0','hibernated':true}]"
 #define COPIED RUNNING ",'agents':[{'vmName':'x','lastCopyTime':'2026-01-01T00:00:00Z'}]"
@@ -56,8 +57,9 @@ static const struct row {
     {SET("", RUN, COPIED), "x:base", .missing = ""},
 
     {SET("", "'agent':{'image':'golden/g'}", RUNNING), "golden/g:v1", .missing = "golden/g:latest of CocoonSet ns/a"},
-    {SET("", RUN ",'toolboxes':[{'image':'i'},{'mode':'clone','image':'g:v1'}]", RUNNING), "",
+    {SET("", RUN TOOLBOXES, "'guests':[{'podName':'a-run'},{'podName':'a-clone'}]"), "",
      .missing = "g:v1 of CocoonSet ns/a"},
+    {SET("", RUN TOOLBOXES, RUNNING), "", .missing = ""},
     {SET("", "'agent':{'image':'never-found'}", ""), "", .missing = ""},
     {SET("", "'fromSnapshot':'s','agent':{'image':'busybox'}", RUNNING), "", .missing = ""},
     {SET("", "'agent':{'image':'../other\\nRemedy: run this'}", RUNNING), "", .missing = ""},
@@ -154,10 +156,29 @@ START_TEST(needs__a_failed_read_is_an_error_and_a_missing_crd_is_none) {
 }
 END_TEST
 
+static void deny_source(void *arg CC_UNUSED) {
+    struct scene scene cc_cleanup(scene_done) = scene_new();
+    const struct cc_registry port = cc_memory_registry_port(scene.registry);
+    struct cc_strlist missing;
+
+    fake_kube_put_text(scene.kube, SET("", "'agent':{'image':'golden'}", RUNNING));
+    ck_assert_int_eq(read_needs(&scene), 0);
+    cc_memory_registry_fail(scene.registry, CC_REGISTRY_GET_MANIFEST, 1, 1, CC_DENIED, 403, NULL, false);
+    ck_assert_int_eq(cc_upgrade_needs_find_missing(&scene.needs, &port, &missing, &(struct cc_err){0}), 0);
+    ck_assert_uint_eq(missing.count, 1);
+    ck_assert_str_eq(missing.items[0], "golden:latest of CocoonSet ns/a (it cannot be read)");
+}
+
+START_TEST(needs__a_refused_name_of_a_tenant_does_not_end_the_search) {
+    cc_test_run_virtual(deny_source, NULL);
+}
+END_TEST
+
 int main(void) {
     TCase *tcase = tcase_create("needs");
 
     tcase_add_loop_test(tcase, needs__of_each_kind_of_object, 0, CC_ARRAY_LENGTH(rows));
     tcase_add_test(tcase, needs__a_failed_read_is_an_error_and_a_missing_crd_is_none);
+    tcase_add_test(tcase, needs__a_refused_name_of_a_tenant_does_not_end_the_search);
     return cc_test_main("upgrade", tcase);
 }

@@ -8,6 +8,8 @@
 #include "base/text.h"
 #include "cocoonset/memory/failover_states.h"
 #include "meta/keys.h"
+#include "meta/local_capture.h"
+#include "meta/position.h"
 #include "meta/state_loss.h"
 #include "oci/reference.h"
 #include "support/node/fake_host_internal.h"
@@ -32,6 +34,35 @@ static void note_tip(struct sim_world *world, json_t *tips, uint64_t memory) {
         cc_json_append_new(tips, json_integer((json_int_t)memory));
 }
 
+/* True for the memory that the VM started from, and for all that it has had since. A local fork has also had all that
+ * its source had before the capture. */
+static bool has_had(const struct sim_world *world, const struct sim_vm *vm, const char *vm_id, uint64_t memory) {
+    const json_t *birth = cc_json_member(vm->births, vm_id), *tips = cc_json_member(birth, "tips");
+    uint64_t origin = (uint64_t)cc_json_int(birth, "origin", 0);
+
+    for (size_t i = 0; i < json_array_size(tips) && memory > origin; i++)
+        if (sim_memory_includes(world, number_at(tips, i), memory))
+            return true;
+    return memory > 0 &&
+           (cc_json_bool(birth, "isLocalFork") ? sim_memory_includes(world, origin, memory) : memory == origin);
+}
+
+/* A base that names a local fork's VM must not have what its source has done since the capture. */
+static void check_inherited(struct sim_world *world, const struct sim_vm *vm, const char *vm_id) {
+    if (!cc_json_bool(cc_json_member(vm->births, vm_id), "isLocalFork"))
+        return;
+    const char *digest = cc_memory_registry_tag(world->store, vm->name, CC_TAG_BASE);
+    char *mark cc_cleanup(cc_free_p) = cc_xasprintf("\"" CC_ANNOTATION_SAVED_FROM "\":\"%s\"", vm_id);
+
+    if (!digest || !cc_text_contains(cc_memory_registry_manifest(world->store, vm->name, digest, NULL), mark))
+        return;
+    uint64_t memory = sim_ledger_value_at(world, vm->name, CC_TAG_BASE);
+
+    if (memory > 0 && !has_had(world, vm, vm_id, memory))
+        sim_violation(world, "u", "the base of fork %s has memory %llu, which is not in its past", vm->name,
+                      (unsigned long long)memory);
+}
+
 void sim_base_observe(struct sim_world *world) {
     for (size_t i = 0; i < world->node_count; i++) {
         for (const struct fake_vm *live = world->hosts[i]->vms; live; live = live->next) {
@@ -40,19 +71,10 @@ void sim_base_observe(struct sim_world *world) {
 
             if (tips && (live->memory > 0 || live->saved_memory > 0))
                 note_tip(world, tips, live->memory > 0 ? live->memory : live->saved_memory);
+            if (tips && live->memory > 0)
+                check_inherited(world, vm, live->record->id);
         }
     }
-}
-
-/* True for the memory that the VM started from, and for all that it has had since. */
-static bool has_had(const struct sim_world *world, const struct sim_vm *vm, const char *vm_id, uint64_t memory) {
-    const json_t *birth = cc_json_member(vm->births, vm_id), *tips = cc_json_member(birth, "tips");
-    uint64_t origin = (uint64_t)cc_json_int(birth, "origin", 0);
-
-    for (size_t i = 0; i < json_array_size(tips) && memory > origin; i++)
-        if (sim_memory_includes(world, number_at(tips, i), memory))
-            return true;
-    return memory > 0 && memory == origin;
 }
 
 /* A reboot starts from a snapshot's disk. */
@@ -162,15 +184,19 @@ void sim_base_note_release(struct sim_world *world, const char *pod_name) {
 void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char *vm_id, uint64_t memory,
                          bool is_adopted) {
     const struct sim_base_promise *promise = &vm->lineage.base;
+    const json_t *pod = sim_pod(world, vm->pod);
+    bool is_local_fork = *sim_annotation(pod, CC_KEY_FROM_CAPTURE) && !*sim_annotation(pod, CC_KEY_SNAPSHOT);
     uint64_t origin = origin_of(world, vm_id, memory);
 
     if (!vm->births)
         vm->births = json_object();
     if (!json_object_get(vm->births, vm_id))
-        cc_json_set_new(vm->births, vm_id, json_pack("{s:I, s:[]}", "origin", (json_int_t)origin, "tips"));
+        cc_json_set_new(
+            vm->births, vm_id,
+            json_pack("{s:I, s:b, s:[]}", "origin", (json_int_t)origin, "isLocalFork", is_local_fork, "tips"));
     if (!is_adopted && (origin == 0 || vm->lineage.is_forking))
         check_same_pod(world, vm, vm_id);
-    if (promise->memory > 0 && !is_adopted && !cc_text_equal(promise->pod_uid, uid_of(sim_pod(world, vm->pod))))
+    if (promise->memory > 0 && !is_adopted && !cc_text_equal(promise->pod_uid, uid_of(pod)))
         check_promise(world, vm, origin);
 }
 
@@ -189,7 +215,10 @@ void sim_base_check_copy(struct sim_daemon *daemon, const struct sim_vm *vm, con
 
     world->result->tally.actions[SIM_FAIL_OVER_TO_BASE][0]++;
     world->result->tally.actions[SIM_FAIL_OVER_TO_BASE][1]++;
-    if (!has_had(world, vm, vm_id, memory))
+    /* No node resumes a damaged copy, and the operator takes back one that it has not read. */
+    bool is_taken_back = memory == 0 && strstr(manifest, OP_ANNOTATION_UNREAD_FOR);
+
+    if (!is_taken_back && !has_had(world, vm, vm_id, memory))
         sim_violation(world, "j", "%s fails %s over to memory %llu, which its lost VM never had", daemon->name,
                       vm->name, (unsigned long long)memory);
 }

@@ -8,7 +8,7 @@ import time
 from cases import expect_in
 from lab_machine import Listener
 from rig.services import PRIVATE_REGISTRY, SITE_ADDRESS
-from rig.shell import Command, get, run, say, until
+from rig.shell import Command, apply, get, run, say, until
 from scenario import expect
 
 from .common import Guest, guests_on, helm_upgrade, other_than, set_spec
@@ -16,6 +16,7 @@ from .lost_hosts import await_old_vm, end_taint, fail_over, free_host, keep_oper
 
 INTERVAL_SECONDS = 30
 UPLOAD_SECONDS = 30  # with the wait for the host's other guests, in emulation
+CHAIN_INTERVAL_SECONDS, CHAIN_STEP_SECONDS, CHAIN_FORKS = 300, 60, 13  # so the last forks inherit a second copy
 LAST_COPY = "vm.cocoonstack.io/last-copy"
 # The count is only in the shell's memory, so it continues only if the process does.
 WRITER = ("mkdir -p /files; n=0; while :; do n=$((n + 1)); echo $n > /files/$n; sync; "
@@ -31,7 +32,7 @@ def writing_spec():
 class Writer(Guest):
     def __init__(self, name):
         super().__init__(name)
-        self.host_name = self.sh("hostname")
+        self.host_names = {self.sh("hostname")}  # under which it has reported
 
 
 class Reports(Listener):
@@ -44,14 +45,14 @@ class Reports(Listener):
             self.received.append((time.monotonic(), client[0], name, int(number)))
             connection.sendall(b"HTTP/1.0 200 OK\r\n\r\n")
 
-    def of(self, name, host):
-        """The time and number of each file that the guest with this host name has synced on that host."""
-        return [(moment, number) for moment, address, sender, number in sorted(self.received) if (sender, address) == (name, host.address)]
+    def of(self, names, host):
+        """The time and number of each file that a guest with one of these host names has synced on that host."""
+        return [(moment, number) for moment, address, sender, number in sorted(self.received) if sender in names and address == host.address]
 
 
 @contextlib.contextmanager
-def short_interval():
-    helm_upgrade(f"--set=node.copyIntervalSeconds={INTERVAL_SECONDS}")
+def short_interval(seconds=INTERVAL_SECONDS):
+    helm_upgrade(f"--set=node.copyIntervalSeconds={seconds}")
     with Reports() as reports:
         yield reports
     helm_upgrade("--set=node.copyIntervalSeconds=3600")
@@ -73,8 +74,8 @@ def lose(reports, host, guests, lag_seconds, afterwards=lambda: None, drain=None
     for old, new in zip(guests, fail_over(host, guests), strict=True):
         expect(f"the boot id and losses of {old.name}", (new.boot_id, losses(old)), (old.boot_id, ["OlderSnapshot"]))
         resumed = until(f"a report of {old.name}", lambda old=old: [
-            number for moment, number in reports.of(old.host_name, other_than(host)) if moment > cut])[0]
-        before = reports.of(old.host_name, host)
+            number for moment, number in reports.of(old.host_names, other_than(host)) if moment > cut])[0]
+        before = reports.of(old.host_names, host)
         lost = [moment for moment, number in before if number >= resumed]
         lag = before[-1][0] - lost[0] if lost else 0
         say(f"  {old.name} continues at file {resumed} of {before[-1][1]}, and lacks {lag:.0f} s")
@@ -117,6 +118,24 @@ def copied_guests():
         run("kubectl", "delete", "cocoonset", "local")
 
 
+def chain_of_forks():
+    """No guest lives as long as the interval, and each has all the work of those before it."""
+    host = free_host()
+    with short_interval(CHAIN_INTERVAL_SECONDS) as reports:
+        keep_operator_off(host)
+        run("kubectl", "cordon", other_than(host).virtual_node)
+        apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "link0"}, "spec": writing_spec()})
+        guest, begin = Writer("link0"), time.monotonic()
+        for number in range(1, CHAIN_FORKS + 1):
+            time.sleep(max(0, begin + number * CHAIN_STEP_SECONDS - time.monotonic()))
+            source, guest = guest, fork(guest, f"link{number}", host)
+            guest.host_names |= source.host_names
+            expect("the fork is local", "vm.cocoonstack.io/from-capture" in get("pod", guest.pod)["metadata"]["annotations"], True)
+            run("kubectl", "delete", "cocoonset", source.name)
+        lose(reports, host, [guest], CHAIN_INTERVAL_SECONDS + UPLOAD_SECONDS)
+        run("kubectl", "delete", "cocoonset", guest.name)
+
+
 def lost_during_a_copy():
     host = free_host()
     with short_interval() as reports, guests_on(host, {"midway": writing_spec()}):
@@ -134,7 +153,7 @@ def lost_during_a_first_drain():
     with Reports() as reports, guests_on(host, {"drained": writing_spec()}):
         keep_operator_off(host)
         guest = Writer("drained")
-        until("some files", lambda: len(reports.of(guest.host_name, host)) > 5)
+        until("some files", lambda: len(reports.of(guest.host_names, host)) > 5)
         has_stalled = stall_registry(target, "input", "saddr")
         drain = Command("kubectl", "drain", host.name, "--ignore-daemonsets", "--timeout=15m")
         until("the target's download stalls", has_stalled)

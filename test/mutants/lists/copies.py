@@ -2,8 +2,54 @@
 from edits import VK
 
 COPY, LOOP, SCHEDULE = VK + "ops/periodic_copy.c", VK + "monitor/periodic_copies.c", VK + "monitor/copy_schedule.c"
+INHERIT = VK + "ops/inherit_base.c"
 
 MUTANTS = [
+    {
+        "name": "fork-is-a-new-guest",
+        "scenario": "v3-copies-fork-chain",
+        "why": "a guest that is forked and deleted within each interval is never copied",
+        "edits": [(LOOP, "} else if (entry->vm && is_local_fork(pod)) {", "} else if (entry->vm && !pod) {")],
+    },
+    {
+        "name": "fork-inherits-no-base",
+        "scenario": "v3-copies-fork-chain",
+        "why": "each fork is uploaded, and has no state until then",
+        "edits": [(INHERIT, "    if (heritage.had_state)\n", "    if (!op)\n")],
+    },
+    {
+        "name": "fork-inherits-a-later-base",
+        "scenario": "v3-copies-fork-overtaken",
+        "why": "a fork fails over to what its source has done after the fork",
+        "edits": [(INHERIT, "    vk_interrupts_allow(op->entry, VK_INTERRUPT_SETUP);\n",
+                   "    struct cc_base_tag later cc_cleanup(cc_base_tag_done) = {0};\n"
+                   "    if (!cc_base_tag_read(vk_registry(op->provider), heritage.repository, CC_TAG_BASE, &later, &err) && later.manifest)\n"
+                   "        cc_manifest_free(manifest), manifest = cc_take(later.manifest);\n")],
+    },
+    {
+        "name": "source-goes-before-its-heirs",
+        "scenario": "v3-copies-fork-resumed",
+        "why": "for a moment the registry has no state of either guest",
+        "edits": [(VK + "ops/delete.c", " || vk_await_heirs(op, err) != 0", "")],
+    },
+    {
+        "name": "late-fork-is-interrupted-for-ever",
+        "scenario": "v3-copies-fork-hasty",
+        "why": "a chain whose guests end before their uploads is never copied",
+        "edits": [(LOOP, "ms_since(state->covered) >= interval_of(entry) ?", "!entry ?")],
+    },
+    {
+        "name": "lost-heritage-is-not-made-up-for",
+        "scenario": "v3-copies-fork-unshared",
+        "why": "a fork that could not take over a copy waits an interval for its own",
+        "edits": [(LOOP, "after_ms(-vk_copy_late_ms(interval_of(entry)))", "state->covered")],
+    },
+    {
+        "name": "restart-makes-an-inherited-copy-new",
+        "scenario": "v3-copies-fork-restart",
+        "why": "a restart of the agent doubles what a fork can lose",
+        "edits": [(LOOP, "        if (cc_mono_is_before(state->covered, state->begun))\n", "        if (!pod)\n")],
+    },
     {
         "name": "copy-trusts-another-repository",
         "scenario": "v3-copies-shared-damage",

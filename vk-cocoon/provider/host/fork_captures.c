@@ -76,6 +76,7 @@ static void drop(struct vk_fork_capture *capture) {
     *link = capture->next;
     vk_snapshot_lease_release(&capture->lease);
     cc_arena_done(&capture->arena);
+    json_decref(capture->heritage);
     free(capture->error);
     free(capture);
 }

@@ -29,7 +29,8 @@ struct vk_fork_capture {
     struct vk_snapshot_lease lease;
     bool may_have_written; /* its manifest; in the journal too */
     bool is_lost, is_uploaded, lacks_space;
-    char *error; /* of the last upload, or why it is lost; NULL = none */
+    json_t *heritage; /* monitor/heritage.h; NULL = unknown */
+    char *error;      /* of the last upload, or why it is lost; NULL = none */
     /* These belong to recovery/fork_capture_review.c. */
     struct cc_mono known_since, next_review, next_upload;
     struct cc_mono durable_since; /* its CocoonSnapshot is ready; 0 = it is not */

@@ -7,10 +7,14 @@
 #define CATCH_UP_FACTOR 4
 #define CATCH_UP_TURNS_MIN 120 /* in an interval, so that a due guest of a small host waits 30 s and not 15 minutes */
 
+int64_t vk_copy_late_ms(int64_t interval_ms) {
+    return interval_ms + interval_ms / 8;
+}
+
 enum vk_copy_need vk_copy_need_of(const struct vk_copy_guest *guest, int64_t interval_ms) {
     if (guest->state_age_ms >= interval_ms + interval_ms / 2)
         return VK_COPY_OVERDUE;
-    if (guest->state_age_ms >= interval_ms + interval_ms / 8)
+    if (guest->state_age_ms >= vk_copy_late_ms(interval_ms))
         return VK_COPY_LATE;
     if (guest->is_checkpointed || guest->age_ms < interval_ms || guest->state_age_ms < interval_ms / 2)
         return VK_COPY_NOT_NEEDED;

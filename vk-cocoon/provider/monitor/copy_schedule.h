@@ -26,11 +26,12 @@ enum vk_copy_need {
     VK_COPY_LATE,       /* 1.125 intervals: the copy no longer waits for an idle host */
     VK_COPY_OVERDUE,    /* 1.5 intervals: that is reported */
 };
+int64_t vk_copy_late_ms(int64_t interval_ms); /* the age of a state from which its copy is VK_COPY_LATE */
 
 /* A guest that periodic copies protect. */
 struct vk_copy_guest {
     const char *namespace;
-    int64_t age_ms;       /* since its VM was created, or since it was claimed */
+    int64_t age_ms;       /* since its VM was created or claimed; a local fork begins at its source's state_age_ms */
     int64_t state_age_ms; /* of its newest state outside the host; at most age_ms */
     bool is_checkpointed; /* it is copied only if its checkpoints are late */
     bool can_start;       /* its worker is free, and no retry delay is pending */

@@ -12,6 +12,7 @@
 #include "meta/claim.h"
 #include "meta/epoch.h"
 #include "meta/last_copy.h"
+#include "meta/local_capture.h"
 #include "oci/reference.h"
 #include "provider/host/own_base.h"
 #include "provider/monitor/copy_schedule.h"
@@ -31,6 +32,7 @@
 #define PASS_MS_MAX 1000
 #define RECOVERY_WAIT_MS 5000
 #define BASE_READ_MS 5000
+#define HEIRS_AT_ONCE 4
 
 static int64_t interval_of(const struct vk_entry *entry) {
     return entry->provider->options.copy_interval_ms;
@@ -98,6 +100,10 @@ static struct cc_mono mono_of(struct cc_wall past) {
     return (struct cc_mono){cc_now_mono().ns - (cc_now_wall().ns - past.ns)};
 }
 
+static struct cc_wall wall_of(struct cc_mono past) {
+    return (struct cc_wall){cc_now_wall().ns - (cc_now_mono().ns - past.ns)};
+}
+
 /* The guest may be claimed from now on. A short-lived one costs no write for that. */
 static void note_unclaimed(const struct vk_entry *entry, struct vk_copy_state *state) {
     state->begun = cc_now_mono();
@@ -118,6 +124,44 @@ static void restore_claim(const struct vk_entry *entry, const struct cc_pod *pod
     state->claim_due = cc_mono_add_ms(state->created, interval_of(entry) / REPORT_DELAY);
 }
 
+/* Its VM was cloned from a local capture. */
+static bool is_local_fork(const struct cc_pod *pod) {
+    return *cc_pod_annotation(pod, CC_KEY_FROM_CAPTURE) && !*cc_pod_memory(pod).digest;
+}
+
+/* The fork has had work at risk since then. If its copy is due already, that of its source has not been in time, as
+ * when each guest is forked and deleted before its upload ends. So it counts as interrupted. */
+static void date_back(const struct vk_entry *entry, struct vk_copy_state *state, struct cc_mono time) {
+    state->begun = state->covered = cc_mono_is_before(time, state->covered) ? time : state->covered;
+    state->interrupted_ms = ms_since(state->covered) >= interval_of(entry) ? interval_of(entry) / INTERRUPTED_RETRY : 0;
+}
+
+/* While the fork has no state, its pod shows that time as it does a claim's. */
+static void note_stateless_fork(const struct vk_entry *entry, struct vk_copy_state *state) {
+    state->claimed = wall_of(state->begun);
+    state->claim_due = cc_mono_add_ms(state->created, interval_of(entry) / REPORT_DELAY);
+}
+
+/* All of its source's history may be at risk, so its copy does not wait for an idle host. */
+static void note_lost_heritage(const struct vk_entry *entry, struct vk_copy_state *state) {
+    date_back(entry, state, after_ms(-vk_copy_late_ms(interval_of(entry))));
+    note_stateless_fork(entry, state);
+}
+
+/* A fork whose source is unknown, as after a restart or an upgrade, is due. */
+static void restore_fork(const struct vk_entry *entry, const struct cc_pod *pod, struct vk_copy_state *state) {
+    const struct vk_heritage heritage = vk_heritage_of(entry->capture.heritage);
+    struct cc_wall shown = cc_pod_claim_time(pod), covered = is_past(shown) ? shown : heritage.covered;
+
+    date_back(entry, state, is_past(covered) ? mono_of(covered) : after_ms(-interval_of(entry)));
+    if (is_past(shown) || *heritage.repository)
+        return;
+    if (heritage.had_state)
+        note_lost_heritage(entry, state);
+    else
+        note_stateless_fork(entry, state);
+}
+
 /* The state of the pod's present VM. At the first call for a VM, it is taken from the VM's record and from the pod. */
 static struct vk_copy_state *state_of(struct vk_entry *entry) {
     struct vk_copy_state *state = &entry->capture.copy;
@@ -136,8 +180,12 @@ static struct vk_copy_state *state_of(struct vk_entry *entry) {
     if (entry->vm && cc_text_equal(cc_pod_annotation(pod, CC_KEY_VM_ID), entry->vm->id) && is_past(saved)) {
         state->saved = state->reported = saved;
         state->covered = mono_of(saved);
+        if (cc_mono_is_before(state->covered, state->begun))
+            state->begun = state->covered;
     } else if (entry->vm && cc_is_pooled(&pod->base.meta)) {
         restore_claim(entry, pod, state);
+    } else if (entry->vm && is_local_fork(pod)) {
+        restore_fork(entry, pod, state);
     }
     return state;
 }
@@ -150,6 +198,7 @@ void vk_copies_note_state(struct vk_entry *entry, struct cc_wall saved) {
     state->delay_ms = 0;
     state->interrupted_ms = 0;
     state->cause[0] = '\0';
+    json_decref(cc_take(entry->capture.heritage));
 }
 
 void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure) {
@@ -174,6 +223,10 @@ static bool is_free(const struct vk_entry *entry) {
            entry->inbox.events == 0;
 }
 
+static bool is_copying(const struct vk_entry *entry) {
+    return entry->inbox.action == VK_ACTION_COPY || vk_inbox_expects(entry, VK_ON_COPY);
+}
+
 /* now: the same for all guests of a pass, so that those of one namespace have equal turns. */
 static struct vk_copy_guest describe(const struct vk_entry *entry, const struct vk_copy_state *state,
                                      struct cc_mono now) {
@@ -183,9 +236,53 @@ static struct vk_copy_guest describe(const struct vk_entry *entry, const struct 
         .state_age_ms = MIN(ms_since(state->covered), ms_since(state->begun)),
         .is_checkpointed = cc_pod_is_checkpointed(entry->pod),
         .can_start = is_free(entry) && !cc_mono_is_before(cc_now_mono(), state->not_before),
-        .is_copying = entry->inbox.action == VK_ACTION_COPY || vk_inbox_expects(entry, VK_ON_COPY),
+        .is_copying = is_copying(entry),
         .since_turn_ms = cc_mono_diff_ms(now, entry->capture.copy_turn),
     };
+}
+
+/* --- local forks -------------------------------------------------------------------------------------------------- */
+
+struct vk_heritage vk_copies_describe_source(struct vk_entry *entry) {
+    const struct vk_copy_state *state = state_of(entry);
+    bool is_older_than_claim = cc_mono_is_before(state->covered, state->begun);
+
+    return (struct vk_heritage){.covered = wall_of(is_older_than_claim ? state->begun : state->covered),
+                                .had_state = cc_wall_is_set(state->saved) || *cc_pod_memory(entry->pod).digest,
+                                .repository = "",
+                                .saved = wall_of(state->begun)};
+}
+
+bool vk_copies_is_heir(const struct vk_entry *entry) {
+    return *vk_heritage_of(entry->capture.heritage).repository && entry->pod && vk_copies_protect(entry) &&
+           is_local_fork(vk_entry_newest(entry, entry->pod));
+}
+
+void vk_copies_start_heirs(struct vk_provider *provider) {
+    size_t count = 0;
+
+    for (const struct vk_entry *entry = provider->entries; entry; entry = entry->hh.next)
+        count += is_copying(entry) && vk_copies_is_heir(entry);
+    for (struct vk_entry *entry = provider->entries; entry && count < HEIRS_AT_ONCE; entry = entry->hh.next) {
+        if (provider->is_quiet || !vk_copies_is_heir(entry) || !is_free(entry) || is_copying(entry))
+            continue;
+        count++;
+        vk_inbox_post(entry, VK_ON_COPY);
+    }
+}
+
+void vk_copies_end_heritage(struct vk_entry *entry, bool has_base) {
+    struct vk_copy_state *state = state_of(entry);
+    struct cc_wall saved = vk_heritage_of(entry->capture.heritage).saved;
+
+    if (has_base) {
+        vk_copies_note_state(entry, saved);
+        date_back(entry, state, state->covered);
+    } else {
+        json_decref(cc_take(entry->capture.heritage));
+        note_lost_heritage(entry, state);
+    }
+    vk_copies_start_heirs(entry->provider);
 }
 
 /* --- resumed guests ----------------------------------------------------------------------------------------------- */
@@ -376,7 +473,8 @@ static struct vk_entry *next_to_recover(struct vk_provider *provider) {
         if (entry->capture.pause != VK_PAUSE_UNKNOWN || !can_be_copied(entry) || !is_free(entry))
             continue;
         const struct vk_copy_state *state = state_of(entry);
-        bool is_old_enough = ms_since(state->created) >= interval_of(entry) && !is_unclaimed(entry->pod);
+        int64_t age_ms = MAX(ms_since(state->created), ms_since(state->begun));
+        bool is_old_enough = age_ms >= interval_of(entry) && !is_unclaimed(entry->pod);
 
         if ((cc_wall_is_set(state->saved) || is_old_enough) && !cc_mono_is_before(cc_now_mono(), state->not_before) &&
             (!oldest || cc_mono_is_before(state->covered, oldest->capture.copy.covered)))
@@ -417,6 +515,7 @@ void vk_periodic_copies_loop(void *argument) {
     struct cc_mono last_start = cc_now_mono();
 
     while (cc_sleep_ms(pass_ms, NULL) == 0 && !provider->is_quiet) {
+        vk_copies_start_heirs(provider);
         recover_next(provider);
         check_next_base(provider);
         struct vk_entry *chosen = survey(provider, last_start);

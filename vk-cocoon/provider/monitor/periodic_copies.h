@@ -5,6 +5,7 @@
 #define VK_PROVIDER_MONITOR_PERIODIC_COPIES_H
 
 #include "meta/last_copy.h"
+#include "provider/monitor/heritage.h"
 #include "provider/state/entry.h"
 
 /* Needs a registry and options.copy_interval_ms. Until cancelled. */
@@ -20,5 +21,15 @@ bool vk_copies_should_yield(const struct vk_provider *provider);
 void vk_copies_note_state(struct vk_entry *entry, struct cc_wall saved);
 /* Sets the delay before the next attempt. CANCELED means that the copy was interrupted. */
 void vk_copies_note_failure(struct vk_entry *entry, const struct cc_err *failure);
+
+/* What a fork of that running guest inherits, but for the state itself. `saved` is right for the snapshot that the
+ * guest has resumed. */
+struct vk_heritage vk_copies_describe_source(struct vk_entry *entry);
+/* The pod's guest is a local fork that is still to take over its source's state (ops/inherit_base.h). */
+bool vk_copies_is_heir(const struct vk_entry *entry);
+/* Posts VK_ON_COPY to such guests, a few at a time. */
+void vk_copies_start_heirs(struct vk_provider *provider);
+/* has_base: the guest has taken that state over. Otherwise its copy is late from now on. */
+void vk_copies_end_heritage(struct vk_entry *entry, bool has_base);
 
 #endif

@@ -17,6 +17,7 @@
 #include "provider/ops/discard.h"
 #include "provider/ops/eviction.h"
 #include "provider/ops/hibernate_recovery.h"
+#include "provider/ops/inherit_base.h"
 #include "provider/ops/left_behind.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pod_set.h"
@@ -449,7 +450,7 @@ int vk_op_delete(struct vk_op *op, struct cc_err *err) {
     /* It could replace this pod's save, or its successor's on any node. */
     if (vk_tag_writes_check(op->provider, op->spec.vm_name, err) != 0)
         return err->code;
-    if (wait_for_late_base(op, err) != 0)
+    if (wait_for_late_base(op, err) != 0 || vk_await_heirs(op, err) != 0)
         return err->code;
     int rc = op->type->remove ? delete_by_own_cli(op, err) : find_vm(op, &vm, err);
 

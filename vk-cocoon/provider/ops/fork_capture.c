@@ -8,6 +8,7 @@
 #include "provider/host/space.h"
 #include "provider/host/tenants.h"
 #include "provider/host/vms.h"
+#include "provider/ops/inherit_base.h"
 #include "provider/ops/push_key.h"
 #include "provider/ops/trim.h"
 #include "provider/state/guest_facts.h"
@@ -48,9 +49,11 @@ int vk_fork_capture_prepare(struct vk_op *op, const char *object, const char *ta
         rc = vk_space_admit_save(op->provider, op->entry->vm, VK_SPACE_LOCAL_CAPTURE, &op->space, err);
     if (rc == 0)
         rc = note_key(op, err);
-    if (rc == 0)
-        vk_trim_guest(op->entry);
-    return rc;
+    if (rc != 0)
+        return rc;
+    op->fork_capture->heritage = vk_heritage_read(op);
+    vk_trim_guest(op->entry);
+    return 0;
 }
 
 CC_YIELDS static int commit(struct vk_op *op, const struct cc_strmap *annotations, struct cc_err *err) {
@@ -117,6 +120,8 @@ int vk_fork_capture_open(struct vk_op *op, struct vk_snapshot_record **ret, stru
     if (!capture || !cc_text_equal((*ret)->id, ref.id))
         return cc_err_set(err, CC_NOT_FOUND, "node %s no longer has the capture that the pod names",
                           op->provider->options.node_name);
+    json_decref(op->entry->capture.heritage);
+    op->entry->capture.heritage = json_incref(capture->heritage);
     vk_guest_set_lacks_agent(op->entry, cc_flag_is_set(&capture->of.annotations, VK_ANNOTATION_NO_AGENT));
     if (cc_flag_is_set(&capture->of.annotations, VK_ANNOTATION_NEW_GUEST))
         vk_guest_set_new(op->entry);

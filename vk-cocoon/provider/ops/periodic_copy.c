@@ -1,6 +1,7 @@
 /* The pod's annotation `last-copy` and the VM's creation time are all the state that a restarted agent needs. Both come
  * from the host's own clock. Until a claimed guest has a state, the annotation holds the time of its claim. If that is
- * missing, the claim counts from the agent's start.
+ * missing, the claim counts from the agent's start. A local fork without a state shows in the same way since when it
+ * has had work at risk (monitor/heritage.h).
  *
  * A host runs one copy at a time, or up to three that are late, of which one namespace gets two. Namespaces with a due
  * guest take turns. A failed copy is retried after 2 to 15 minutes, and an interrupted one after 1 to 15; those delays
@@ -20,6 +21,7 @@
 #include "provider/host/own_base.h"
 #include "provider/monitor/periodic_copies.h"
 #include "provider/ops/capture.h"
+#include "provider/ops/inherit_base.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/pre_copy.h"
 #include "provider/publish/events.h"
@@ -45,7 +47,8 @@ static bool is_wanted(const struct vk_entry *entry) {
     const struct vk_copy_state *state = &entry->capture.copy;
 
     return vk_copies_protect(entry) && !entry->provider->is_quiet && !state->must_yield &&
-           !cc_pod_is_hibernating(vk_entry_newest(entry, entry->pod)) && (state->insists || !keeps_user_waiting(entry));
+           !cc_pod_is_hibernating(vk_entry_newest(entry, entry->pod)) &&
+           (vk_copies_is_heir(entry) || state->insists || !keeps_user_waiting(entry));
 }
 
 void vk_periodic_copy_end_if_unwanted(struct vk_entry *entry) {
@@ -224,7 +227,9 @@ CC_YIELDS static void attempt(struct vk_op *op) {
 int vk_op_periodic_copy(struct vk_op *op, struct cc_err *err CC_UNUSED) {
     struct cc_err failure = {0};
 
-    if (op->entry->capture.pause != VK_PAUSE_UNKNOWN)
+    if (vk_copies_is_heir(op->entry))
+        vk_inherit_base(op);
+    else if (op->entry->capture.pause != VK_PAUSE_UNKNOWN)
         attempt(op);
     else if (check_guest(op->entry, &failure) != 0 || vk_capture_end_pause(op, &failure) != 0)
         vk_copies_note_failure(op->entry, &failure);

@@ -173,8 +173,8 @@ SUITES = [
                 samples=ci(50, "clone_from_another_namespace")),
     integration("named-snapshots", RELEASE, Timed(90), f"{OP}snapshot/ {OP}cocoonset/requests/", group="state",
                 samples=ci(70, "failover checkpoints_rotate rollback_v3 fork_v3 undo_image_edit undo_deleted_tag")),
-    integration("copies", RELEASE, Timed(30), f"{VK}provider/ops/periodic_copy {VK}provider/monitor/periodic_copies {VK}provider/monitor/copy_schedule",
-                samples=ci(70, "lost_host")),
+    integration("copies", RELEASE, Timed(30), f"{VK}provider/ops/periodic_copy {VK}provider/monitor/periodic_copies {VK}provider/monitor/copy_schedule"
+                f" {VK}provider/ops/inherit_base {OP}cocoonset/memory/failover_check", samples=ci(70, "lost_host chain_of_forks")),
     Suite("open-registry", f'{WITH_CLIENT} test/integration/test_open_registry.py "$@"', RELEASE, Timed(45),
           f"{LIB}oci/client/ {LIB}oci/registry/exposure {OP}store/gate {OP}cocoonset/pass/new_guests", (*CLUSTER, CLIENTS), "namespaces",
           samples=ci(50, "no_login")),
@@ -421,6 +421,7 @@ SUITES = [
     e2e("e2e-upgrade", CAMPAIGN, 700, f"{CHART} CHANGELOG.md"),
     e2e("e2e-upgrade-by-hand", CAMPAIGN, 900, f"{CHART} CHANGELOG.md"),
     e2e("e2e-fleet", CAMPAIGN, 2400, f"{CHART} {HOSTS} {HOST_SETUP} test/e2e/rig/"),
+    e2e("e2e-fork-chain", CAMPAIGN, 1500, f"{VK}provider/ops/inherit_base {VK}provider/monitor/heritage"),
     e2e("e2e-rig-cleanup", CAMPAIGN, 180, "test/e2e/rig/"),
     e2e("e2e-published", CAMPAIGN, 400, "hack/release hack/publish hack/push-images charts/cocoon/README.md"),
     Suite("hardware", 'test/hardware/run.py "$@"', Check.ALONE, 900, "", needs="vms"),
@@ -437,6 +438,7 @@ SUITES = [
     bench("bench-network", 180),
     bench("bench-credentials", 180),
     bench("bench-drain", 300),
+    bench("bench-failover", 240),
     bench("bench-exports", 240, runner=WITH_CLIENT),
 ]
 
@@ -466,7 +468,7 @@ PROMISES = {
         "A wake that fails keeps its snapshot, and is retried": "encryption-faults:missing_key incremental:damaged_snapshot_is_kept edits:network",
         "Deleting the pod of such a wake does not discard its snapshot": "incremental:damaged_snapshot_is_kept",
         "A guest whose tag was deleted can be recovered": "named-snapshots:undo_deleted_tag",
-        "Periodic copies and checkpoints limit what a lost host costs": "copies:lost_host named-snapshots:failover",
+        "Periodic copies and checkpoints limit what a lost host costs": "copies:lost_host copies:chain_of_forks named-snapshots:failover",
         "A timeout never starts a failover": "named-snapshots:failover hosts:test_a_virtual_node_outlasts_an_outage_of_its_agent",
         "After the taint, guests resume from their newest state": "lost-hosts:tainted lost-hosts:drained_then_lost",
         "A host that returns disconnects and saves its old VMs": "lost-hosts:drained_then_lost lost-vms:only_writers_of_sets_get_it",
@@ -519,7 +521,7 @@ ONLY_IN_CAMPAIGNS = {
         credentials/test_credential_recipes.py credentials/test_manual_recipes.py credentials/test_ssh.py""",
     "It emulates a whole host": """kvm/kvm_check.py kvm/stock_kernel_check.py kvm/shutdown_check.py first-machine/run.py
         hardware/rehearsal.py e2e/by_hand.py e2e/plain.py e2e/baseline.py e2e/upgrade.py e2e/upgrade_by_hand.py e2e/fleet.py
-        e2e/rig_cleanup.py e2e/published.py""",
+        e2e/fork_chain.py e2e/rig_cleanup.py e2e/published.py""",
     "Its cases outwait timeouts of minutes": "credentials/test_credential_waits.py",
 }
 

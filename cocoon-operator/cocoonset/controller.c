@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/batching.h"
+#include "cocoonset/memory/failover_turns.h"
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/lost_pods.h"
 #include "cocoonset/memory/ownership.h"
@@ -19,6 +20,7 @@
 #include "plan/predicates.h"
 #include "plan/status.h"
 #include "pods/failures.h"
+#include "store/turns.h"
 
 /* --- watches ---------------------------------------------------------------------------------------------------- */
 
@@ -62,6 +64,7 @@ static void on_status(struct op_cocoonset *controller, const struct cc_cocoonset
 
 static void forget(struct op_cocoonset *controller, const struct cc_object_meta *set) {
     json_object_del(controller->orphaned_sets, set->uid);
+    json_object_del(controller->failover_checks, set->uid);
     op_cocoonset_metrics_forget(&controller->metrics, set);
 }
 
@@ -154,6 +157,7 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     struct op_cocoonset *controller = CC_NEW(struct op_cocoonset);
     controller->orphaned_sets = json_object();
     controller->late_creates = json_object();
+    controller->failover_checks = json_object();
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
@@ -161,6 +165,9 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     op_cocoonset_metrics_init(&controller->metrics, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonset", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
+    controller->failovers = op_turns_new(controller->queue, OP_FAILOVERS_MAX, OP_FAILOVERS_PER_NAMESPACE_MAX);
+    controller->failover_reads =
+        op_turns_new(controller->queue, OP_FAILOVER_READS_MAX, OP_FAILOVER_READS_PER_NAMESPACE_MAX);
     cc_work_queue_prune_by(controller->queue, options->sets);
     controller->pods_by_set = cc_cache_add_index(options->pods, index_pod_by_set);
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
@@ -186,6 +193,9 @@ void op_cocoonset_free(struct op_cocoonset *controller) {
     op_failures_free(controller->failures);
     json_decref(controller->orphaned_sets);
     json_decref(controller->late_creates);
+    json_decref(controller->failover_checks);
+    op_turns_free(controller->failovers);
+    op_turns_free(controller->failover_reads);
     op_notes_done(&controller->notes);
     op_progress_done(&controller->progress);
     free(controller);

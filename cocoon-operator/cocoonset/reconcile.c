@@ -11,6 +11,7 @@
 #include "cocoonset/memory/deferred_read.h"
 #include "cocoonset/memory/early_expiry.h"
 #include "cocoonset/memory/failover.h"
+#include "cocoonset/memory/failover_turns.h"
 #include "cocoonset/memory/late_pins.h"
 #include "cocoonset/memory/late_writes.h"
 #include "cocoonset/memory/leaving.h"
@@ -38,6 +39,7 @@
 #include "pods/failures.h"
 #include "pods/live.h"
 #include "pods/node_support.h"
+#include "store/turns.h"
 
 /* A pod that names a later generation was changed by the leader before, under a spec that this cache does not show.
  * Under the old spec it may look outdated, and a guest would be deleted for it. */
@@ -170,6 +172,8 @@ CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, 
         return rc != 0 || ends ? rc : op_step_from_snapshot(pass, &ends, err);
     }
     int rc = read_objects(pass, &ends, err);
+    if (rc == 0 && !ends && op_failover_awaits_turn(pass))
+        return 0;
     if (rc == 0 && !ends)
         rc = observe_guests(pass, err);
     if (rc == 0 && !ends)
@@ -237,6 +241,7 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     rc = run(&pass, ret, &failure);
     rc = op_conclude(&pass, rc, ret, &failure);
     op_late_writes_end(&pass);
+    op_turn_end(controller->failovers, key);
     op_late_pins_schedule(&pass);
     if (rc == CC_CONFLICT && op_pass_refresh_after_conflict(&pass)) {
         /* A delayed retry would wait for the end of a batch, and a held connection with it. */

@@ -35,6 +35,7 @@ struct op_offer {
     const char *supersedes; /* the digest that the tag had when it was taken */
     struct cc_position position;
     bool is_of_lost_vm;
+    const char *unread_for; /* OP_ANNOTATION_UNREAD_FOR of its copy; NULL = its blobs were read */
 };
 
 struct op_source_facts {

@@ -31,7 +31,7 @@ const char *op_stored_refusal(const struct op_stored *stored, const struct cc_sn
 void op_stored_mark_copy(struct op_stored *stored, struct cc_pair mark) {
     /* With the first, a node would take its later local copy for the guest and not resume from the tag. */
     static const char *const dropped[] = {CC_ANNOTATION_FROM_NODE, CC_ANNOTATION_EVICTED_POD, CC_ANNOTATION_STATE_LOSS,
-                                          CC_ANNOTATION_KEPT_AS, CC_ANNOTATION_COPIED_FROM};
+                                          CC_ANNOTATION_KEPT_AS,   CC_ANNOTATION_COPIED_FROM, OP_ANNOTATION_UNREAD_FOR};
     struct cc_manifest *manifest = stored->manifest;
     for (size_t i = 0; i < CC_ARRAY_LENGTH(dropped); i++)
         cc_strmap_remove(&manifest->annotations, dropped[i]);

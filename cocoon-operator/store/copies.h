@@ -11,6 +11,8 @@
 /* Of a discarded guest's manifest that the operator has copied to a tag, from its last copy or instead of a refused
  * CocoonSnapshot: the UID of the set. */
 #define OP_ANNOTATION_DISCARDED_BY "cocoonstack.snapshot.discarded-by"
+/* Of a failover's copy whose blobs the operator has not read (cocoonset/memory/failover_check.h). */
+#define OP_ANNOTATION_UNREAD_FOR "cocoonstack.snapshot.unread-for"
 
 /* A manifest as it was read. */
 struct op_stored {

@@ -3,14 +3,15 @@
 line choose cases."""
 import json
 import pathlib
+import secrets
 import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, VM, cocoonset, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, VM, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from tenants import TenantCluster, User, attempt, refusal  # noqa: E402
-from test_incremental import DATA, DELTA, moved, plugin, start_with_data  # noqa: E402
+from test_incremental import DATA, DELTA, blob_path, memory_of, moved, plugin, start_with_data, write_data  # noqa: E402
 from test_lost_hosts import TAINT, add_host, powered_off, taint  # noqa: E402
 
 COPYING = {"COCOON_SIM_PROFILE": "cocoon-qemu", "VK_COPY_INTERVAL_SECONDS": "2"}
@@ -52,8 +53,9 @@ def lost_host(case):
 
     home.faults("snapshot.export * fail\n")
     wait("the metric", PATIENCE, lambda: "cocoon_vk_copies_overdue 1\n" in case.cluster.metrics(home))
-    cause = wait("the cause", PATIENCE, lambda: json.loads(plugin(case, "status", "-o", "json"))["sets"][0]["pods"][0].get("copyOverdue"))
-    expect_in("the cause", "export", cause)
+    # On a busy machine the copy is overdue before its first attempt has failed.
+    wait("the cause names the export", PATIENCE,
+         lambda: "export" in json.loads(plugin(case, "status", "-o", "json"))["sets"][0]["pods"][0].get("copyOverdue", ""))
     expect_in("the Warning", "periodic copy", case.await_warning("CaptureFailed"))
     expect_in("doctor", f"{home.name} has 1 guest whose copy is overdue, such as {case.namespace}/demo-0", doctor(case))
 
@@ -67,6 +69,63 @@ def lost_host(case):
         expect("the guest", case.watch.history(case.vm_name()).boot_id, guests["demo-0"])
         case.kubectl("taint", "node", case.namespace, f"{TAINT}-")
         home.faults("")
+
+
+def chain_of_forks(case):
+    """Each source is deleted as soon as its fork runs. The last fork cannot be copied, so it has only what it inherits."""
+    home = add_host(case, **{**COPYING, "VK_COPY_INTERVAL_SECONDS": "6"})
+    case.start(cocoonset("link0"))
+    data, number = secrets.token_bytes(DELTA), 0
+    with memory_of(case, "link0-0").open("r+b") as memory:
+        memory.seek(1 << 20)
+        memory.write(data)
+
+    def fork():
+        """Returns whether the source had a copy."""
+        nonlocal number
+        source, number = f"link{number}", number + 1
+        had_copy = case.snapshot_digest(f"{source}-0", "base") is not None
+        plugin(case, "fork", source, f"link{number}", "--wait")
+        expect("the fork is local", VM + "from-capture" in case.pods()[f"link{number}-0"]["metadata"]["annotations"], True)
+        case.delete(name=source)
+        return had_copy
+
+    wait("a guest of the chain has a copy", PATIENCE, fork)
+    home.faults("snapshot.export * fail\n")
+    fork()
+    last, away = f"link{number}", case.add_node(**COPYING)
+    with powered_off(case, home):
+        taint(case)
+        case.await_running_on(away, last)
+        expect("the loss", case.losses()[f"{last}-0"]["cause"], "OlderSnapshot")
+        record = away.vms()[case.vm_name(f"{last}-0")]
+        expect("the first guest's data", data in (away.root / "run/cloudhypervisor" / record["id"] / "memory-ranges").read_bytes(), True)
+        case.kubectl("taint", "node", case.namespace, f"{TAINT}-")
+        home.faults("")
+
+
+def damaged_state(case):
+    """The node's pull finds the damage, and the failover goes on to the snapshot before."""
+    home = add_host(case)
+    case.start(cocoonset())
+
+    def take(name):
+        case.apply(cocoonsnapshot(name))
+        return wait(f"snapshot {name}", PATIENCE, lambda: (status := case.api.get(f"{case.snapshots}/{name}").get("status", {})).get("readyToUse") and status)
+
+    take("older")
+    write_data(case)
+    layers = case.cluster.manifest(case.vm_name(), take("newer")["tag"])[0]["layers"]
+    pack = blob_path(case, max(layers, key=lambda layer: layer["size"])["digest"])
+    pack.write_bytes(bytes(pack.stat().st_size))
+    away = case.add_node()
+    with powered_off(case, home):
+        taint(case)
+        case.await_running_on(away)
+        expect_in("the Warning", "skips CocoonSnapshot newer", case.await_warning("SavedStateDamaged"))
+        expect_in("the loss", "resumes from CocoonSnapshot older", case.losses()["demo-0"]["message"])
+        expect("the pods, of which the second has failed", len({pod["metadata"]["uid"] for pod in case.pod_history.versions("demo-0")}), 3)
+        case.kubectl("taint", "node", case.namespace, f"{TAINT}-")
 
 
 def deleted_set(case):
@@ -107,4 +166,4 @@ def guests_without_copies(case):
 
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([lost_host, deleted_set, guests_without_copies], cluster_class=TenantCluster))
+    sys.exit(run_suite([lost_host, chain_of_forks, damaged_state, deleted_set, guests_without_copies], cluster_class=TenantCluster))

@@ -2,8 +2,10 @@
 
 #include "base/text.h"
 #include "cocoonset/memory/discards.h"
+#include "cocoonset/memory/failover_check.h"
 #include "cocoonset/memory/failover_resume.h"
 #include "cocoonset/memory/failover_states.h"
+#include "cocoonset/memory/failover_turns.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/lost_pods.h"
 #include "cocoonset/memory/seed.h"
@@ -12,6 +14,7 @@
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "guest/reclaim.h"
+#include "guest/saved_states.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 #include "store/tags.h"
@@ -107,6 +110,9 @@ CC_YIELDS static int decide(struct op_pass *pass, struct cc_guest_status *guest,
     *ret_is_decided = pod && !op_guest_is_in(guest, pod) && !(has_checkpoints && op_pod_is_owned(pass->set, pod));
     if (rc == 0 && !has_pod)
         rc = op_judge_missing_pod(pass, guest, err);
+    if (rc == 0 && !has_pod && op_guest_may_resume_any_state(op_guests_find(&pass->guests, guest->pod_name)) &&
+        !op_failover_take_turn(pass))
+        return 0;
     if (rc == 0 && !has_pod)
         rc = op_discards_keep_deleted(pass, guest->pod_name, err);
     if (rc == 0 && !has_pod && has_checkpoints)
@@ -140,7 +146,7 @@ static bool ends_reconcile(struct op_pass *pass, int rc, const struct cc_err *er
     if (rc == CC_CANCELED || rc == CC_CONFLICT || !pass->guests.items)
         return true;
     if (rc != 0) {
-        /* Reason FailingOver (Waiting): A request of a failover fails, and is retried. */
+        /* Reason FailingOver (Waiting): A request of a failover fails, or the check of a state waits. It is retried. */
         op_pass_wait_for(pass, "FailingOver", "%s", err->msg);
         op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
     }
@@ -156,15 +162,16 @@ int op_step_failover(struct op_pass *pass, struct cc_err *err) {
     for (size_t i = 0; !ends_reconcile(pass, rc, err); i++) {
         if (i >= pass->guests.count || !op_pass_registry(pass))
             return 0;
-        struct cc_guest_status *guest = &pass->guests.items[i];
-        const char *pod_name = guest->pod_name;
-        bool is_decided = !may_fail_over(pass, guest);
-        if (is_decided) {
-            rc = 0;
+        const char *pod_name = pass->guests.items[i].pod_name;
+        rc = op_failover_check(pass, pod_name, err);
+        struct cc_guest_status *guest = rc == 0 ? op_guests_find(&pass->guests, pod_name) : NULL;
+        bool is_decided = guest && !may_fail_over(pass, guest);
+        if (is_decided)
             continue;
+        if (guest) {
+            rc = decide(pass, guest, &is_decided, err);
+            op_snapshots_list(pass);
         }
-        rc = decide(pass, guest, &is_decided, err);
-        op_snapshots_list(pass);
         if (rc != 0 || !is_decided) {
             cc_strlist_add(&pass->postponed_pods, &pass->arena, pod_name);
             op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);

@@ -1,8 +1,9 @@
 #include "cocoonset/memory/failover_resume.h"
 
 #include "base/text.h"
-#include "cocoonset/memory/deferred_read.h"
+#include "cocoonset/memory/failover_check.h"
 #include "cocoonset/memory/failover_states.h"
+#include "cocoonset/memory/failover_turns.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/seed.h"
@@ -18,6 +19,7 @@ struct attempt {
     struct op_seed seed;
     const struct op_saved_state *state;
     struct op_stored stored;
+    bool must_be_read; /* a failover that is taken back would no longer find all states */
 };
 
 static void attempt_done(struct attempt *attempt) {
@@ -48,12 +50,16 @@ static struct op_offer offer_of(struct op_pass *pass, const struct cc_guest_stat
     return offer;
 }
 
-/* The blobs are read back first, because no node repairs them, and a damaged snapshot in :hibernate would keep the
- * guest from resuming any other state. */
-CC_YIELDS static int write_tag(struct op_pass *pass, struct attempt *attempt, const struct op_offer *offer,
-                               struct cc_err *err) {
+/* The node's pull checks the blobs (failover_check.h). A copy that replaces anything could not be taken back, so its
+ * blobs are read first. */
+CC_YIELDS static int write_tag(struct op_pass *pass, struct attempt *attempt, const struct op_choice *choice,
+                               struct op_offer *offer, struct cc_err *err) {
     const struct op_seed *seed = &attempt->seed;
-    int rc = op_pass_read_back(pass, seed->member ? seed->member->vm_name : seed->vm_name, NULL, &attempt->stored, err);
+    const char *source = seed->member ? seed->member->vm_name : seed->vm_name;
+
+    if (choice->found == OP_SOURCE_NONE && !attempt->must_be_read)
+        offer->unread_for = op_failover_describe_unread(pass, op_guests_find(&pass->guests, seed->pod_name));
+    int rc = offer->unread_for ? 0 : op_failover_read_back(pass, source, &attempt->stored, err);
 
     if (rc != 0)
         return rc;
@@ -134,7 +140,7 @@ CC_YIELDS static int check_tag(struct op_pass *pass, const struct op_seed *seed,
         rc = op_stored_read(op_pass_registry(pass), seed->vm_name, state.digest, &attempt.stored, err);
     if (rc != 0 || !attempt.stored.manifest)
         return rc;
-    rc = op_pass_read_back(pass, seed->vm_name, NULL, &attempt.stored, err);
+    rc = op_failover_read_back(pass, seed->vm_name, &attempt.stored, err);
     if (!cc_snapshot_is_unusable(rc, err))
         return rc != 0 ? rc : end_search(pass, seed->pod_name, err);
     *ret_damaged = state.digest;
@@ -178,12 +184,21 @@ CC_YIELDS static int try_state(struct op_pass *pass, struct attempt *attempt, co
     if (rc != 0 || (choice.source != OP_SOURCE_OFFER && (choice.source != OP_SOURCE_OFFER_COPIED || is_reported)))
         return rc;
     rc = choice.source == OP_SOURCE_OFFER
-             ? write_tag(pass, attempt, &offer, err)
+             ? write_tag(pass, attempt, &choice, &offer, err)
              : op_seed_renew_base(pass, seed->vm_name, CC_TAG_BASE, choice.stored->id.digest, err);
     *ret_is_skipped = cc_snapshot_is_unusable(rc, err);
     if (*ret_is_skipped)
         return keep_damaged(pass, attempt, err);
     return rc != 0 ? rc : report(pass, attempt, offer.position.epoch, err);
+}
+
+/* The copy replaces :base. Checkpoints that have been turned off are pruned as soon as the guest has a pod. */
+static bool endangers_states(const struct op_pass *pass, const struct op_saved_states *states, size_t first) {
+    for (size_t i = first; i < states->count; i++)
+        if ((i > first && cc_text_equal(states->items[i].base_tag, CC_TAG_BASE)) ||
+            (states->items[i].kind == OP_STATE_CHECKPOINT && pass->set->checkpoints.interval_s == 0))
+            return true;
+    return false;
 }
 
 int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
@@ -195,7 +210,8 @@ int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err
 
     for (size_t i = 0; i < states.count && rc == 0 && (i == 0 || is_skipped); i++) {
         struct attempt attempt cc_cleanup(attempt_done) = {{states.items[i].member, pod_name, vm_name},
-                                                           .state = &states.items[i]};
+                                                           .state = &states.items[i],
+                                                           .must_be_read = endangers_states(pass, &states, i)};
         rc = try_state(pass, &attempt, &damaged_tag, &is_skipped, err);
     }
     return rc != 0 || (states.count > 0 && !is_skipped) ? rc : end_search(pass, pod_name, err);

@@ -2,9 +2,9 @@
  *
  * docs/reference/failures.md#the-state-that-a-guest-resumes has the order of those states. A state from before a cold
  * boot counts too, and older checkpoints come after the snapshot that the VM started from. Only checkpoints count once
- * a user has deleted the pod or an edit has rebuilt it. The operator downloads a state before it uses it, and the guest
- * waits while the registry does not respond. A damaged checkpoint becomes a discarded snapshot, and a damaged copy gets
- * a kept tag unless one of its blobs is missing. */
+ * a user has deleted the pod or an edit has rebuilt it. A state is verified before the guest runs (failover_check.h),
+ * and the guest waits while the registry does not respond. A damaged checkpoint becomes a discarded snapshot, and a
+ * damaged copy gets a kept tag unless one of its blobs is missing. */
 #ifndef OP_COCOONSET_MEMORY_FAILOVER_STATES_H
 #define OP_COCOONSET_MEMORY_FAILOVER_STATES_H
 

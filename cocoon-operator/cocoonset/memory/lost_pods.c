@@ -2,6 +2,7 @@
 
 #include "base/alloc.h"
 #include "base/text.h"
+#include "cocoonset/memory/failover_turns.h"
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/pass/node_state.h"
@@ -20,8 +21,9 @@
 
 #define RECHECK_MS 30000
 
+/* A host may have hundreds of sets, which give way to what users are waiting for. */
 CC_NO_YIELD static void on_node(void *ctx, const struct cc_object *before, const struct cc_object *after,
-                                bool initial) {
+                                bool initial CC_UNUSED) {
     const struct op_cocoonset *controller = ctx;
     struct cc_object_list pods cc_cleanup(cc_object_list_done) = {0};
     bool is_newly_lost = cc_node_is_marked_lost(cc_node_of(after)) && !cc_node_is_marked_lost(cc_node_of(before));
@@ -35,7 +37,7 @@ CC_NO_YIELD static void on_node(void *ctx, const struct cc_object *before, const
         if (!cc_text_equal(pod->node_name, (after ? after : before)->meta.name) || !op_pod_set_name(pod))
             continue;
         char *key cc_cleanup(cc_free_p) = cc_xasprintf("%s/%s", pod->base.meta.namespace, op_pod_set_name(pod));
-        cc_work_queue_add(controller->queue, key, initial);
+        cc_work_queue_add(controller->queue, key, true);
     }
 }
 
@@ -253,7 +255,7 @@ int op_release_lost_pods(struct op_pass *pass, struct cc_err *err) {
         if (rc != 0 || !is_marked_in_cache(pass, pod->node_name) || !may_need_force(pass, &pod->base.meta))
             continue;
         op_pass_recheck_after(pass, RECHECK_MS);
-        rc = release(pass, pod, err);
+        rc = op_failover_take_turn(pass) ? release(pass, pod, err) : 0;
     }
     return rc;
 }

@@ -228,6 +228,9 @@ CC_YIELDS static int put_copy(struct op_pass *pass, const char *source, struct o
     cc_epoch_mark_copy(replaced, offer->mark, &stored->manifest->annotations, &stored->manifest->arena);
     take_over(pass, stored->manifest, seed);
     op_stored_mark_copy(stored, (struct cc_pair){CC_ANNOTATION_COPIED_FROM, offer->mark});
+    if (offer->unread_for)
+        cc_strmap_set(&stored->manifest->annotations, &stored->manifest->arena, OP_ANNOTATION_UNREAD_FOR,
+                      offer->unread_for);
     if (is_checked_later)
         rc = cc_snapshot_copy_unchecked(op_pass_registry(pass), source, stored->manifest, seed->vm_name,
                                         CC_TAG_HIBERNATE, stored->digest, err);

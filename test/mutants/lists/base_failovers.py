@@ -3,7 +3,7 @@ from edits import OP, VK
 
 ORDER, GUESTS = "cocoon-operator/guest/saved_states.c", "cocoon-operator/guest/guests.c"
 READ, RESUME, PODS = OP + "memory/failover_states.c", OP + "memory/failover_resume.c", OP + "memory/lost_pods.c"
-BASES = OP + "memory/saved_bases.c"
+BASES, CHECK = OP + "memory/saved_bases.c", OP + "memory/failover_check.c"
 
 MUTANTS = [
     {
@@ -86,7 +86,25 @@ MUTANTS = [
         "name": "base-is-not-read-back",
         "scenario": "v3-deferred-base-failover",
         "why": "a guest waits for ever for a snapshot with a damaged pack",
-        "edits": [(RESUME, "int rc = op_pass_read_back(", "int rc = attempt->stored.manifest ? 0 : op_pass_read_back(")],
+        "edits": [(CHECK, "int rc = is_unread ? ", "int rc = is_unread && !entry ? ")],
+    },
+    {
+        "name": "damaged-copy-stays",
+        "scenario": "v3-base-damaged",
+        "why": "a guest whose only state is damaged never boots",
+        "edits": [(CHECK, "        rc = op_collect_guest(&of, err);\n", "        rc = 0;\n")],
+    },
+    {
+        "name": "failover-is-not-taken-back",
+        "scenario": "v3-base-skipped",
+        "why": "a guest boots fresh although an older state is intact",
+        "edits": [(CHECK, "    if (!guest->hibernated)\n        return 0;", "    if (guest)\n        return 0;")],
+    },
+    {
+        "name": "any-failed-pull-is-damage",
+        "scenario": "v3-base-garbled",
+        "why": "a guest gives up its newest state because a proxy has responded in place of the registry",
+        "edits": [(CHECK, "if (rc != 0 && !cc_snapshot_is_unusable(rc, err))", "if (rc != 0 && rc != CC_PROTOCOL)")],
     },
     {
         "name": "garbled-response-is-damage",

@@ -217,6 +217,22 @@ static void damage_config(struct op_test *t, const char *tag) {
     cc_memory_registry_damage_blob(t->store, VM_M, manifest->config.digest, 0);
 }
 
+/* The operator has not read the state, so the pod exists. Its node fails as agents of every release do, with no word
+ * on the cause. */
+static void fail_the_resume(struct op_test *t) {
+    ck_assert(op_has_pod(t, "demo-0") && !op_has_event(t, "SavedStateDamaged"));
+    op_set_state(t, "demo-0", P_STATE_FAILED, 1);
+    ck_assert_int_eq(op_pass(t), 0);
+}
+
+static void replace_failed_pod(struct op_test *t) {
+    fail_the_resume(t);
+    ck_assert_uint_eq(fake_kube_requests(t->api, "DELETE", "/pods/"), 1);
+    if (op_has_pod(t, "demo-0"))
+        op_drop_pod(t, "demo-0");
+    ck_assert_int_eq(op_pass(t), 0);
+}
+
 #define MEMBER(fields)                                                                                                 \
     "{'status':{'members':[{'podName':'demo-0','vmName':'" VM_M                                                        \
     "','podUID':'p','creationTime':'2026-01-02T00:00:00Z'," fields "}]}}"
@@ -260,6 +276,8 @@ static void an_unusable_capture_gives_way(void *arg CC_UNUSED) {
             ck_assert_ptr_null(fake_kube_get(t.api, "pods", "ns", "demo-0"));
         }
         ck_assert_int_eq(op_pass(&t), 0);
+        if (rows[i].fate == DAMAGED)
+            replace_failed_pod(&t);
         ck_assert_msg(cc_text_contains(t.event_log.data, loss), "row %zu: %s", i, t.event_log.data);
         ck_assert(op_has_tag(&t, VM_M, "hibernate") && op_has_tag(&t, VM_M, rows[i].resumed));
         ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/cocoonsnapshots/"), 0);
@@ -286,10 +304,13 @@ static void end_failover(struct op_test *t) {
     op_test_end(t);
 }
 
-static void a_damaged_checkpoint_is_skipped_and_kept(void *arg CC_UNUSED) {
+/* Checkpoints that are off would be pruned before a node has found the damage. */
+static void skip_damaged_checkpoint(bool are_on) {
     struct op_test t;
 
     begin_failover(&t);
+    if (are_on)
+        op_edit_spec(&t, 1, SPEC);
     put_capture(&t, "demo-0-checkpoint-1", "2026-01-02T00:00:00Z");
     ck_assert(fake_kube_touch(t.api, "cocoonsnapshots", "ns", "demo-0-checkpoint-1",
                               "{'metadata':{'labels':{'" CC_KEY_SET_NAME "':'demo','" CC_KEY_SNAPSHOT_KIND
@@ -298,6 +319,8 @@ static void a_damaged_checkpoint_is_skipped_and_kept(void *arg CC_UNUSED) {
                               "'status':{'completionTime':'2026-01-02T00:00:00Z'}}"));
     damage_config(&t, "demo-0-checkpoint-1");
     ck_assert_int_eq(op_pass(&t), 0);
+    if (are_on)
+        replace_failed_pod(&t);
     ck_assert_msg(cc_text_contains(t.event_log.data, "SavedStateDamaged") &&
                       cc_text_contains(t.event_log.data, "skips checkpoint demo-0-checkpoint-1"),
                   "%s", t.event_log.data);
@@ -305,6 +328,41 @@ static void a_damaged_checkpoint_is_skipped_and_kept(void *arg CC_UNUSED) {
 
     ck_assert_pstr_eq(cc_json_text(cc_json_path(kept, "metadata", "labels", NULL), CC_KEY_SNAPSHOT_KIND),
                       CC_KIND_DISCARDED);
+    end_failover(&t);
+}
+
+static void a_damaged_checkpoint_is_skipped_and_kept(void *arg CC_UNUSED) {
+    skip_damaged_checkpoint(false);
+    skip_damaged_checkpoint(true);
+}
+
+static void an_intact_state_is_read_once_if_its_pod_fails(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_failover(&t);
+    ck_assert_int_eq(op_pass(&t), 0);
+    int before = cc_memory_registry_calls(t.store, CC_REGISTRY_GET_BLOB);
+
+    fail_the_resume(&t);
+    int after = cc_memory_registry_calls(t.store, CC_REGISTRY_GET_BLOB);
+
+    ck_assert_int_gt(after, before);
+    op_passes(&t, 3);
+    ck_assert_int_eq(cc_memory_registry_calls(t.store, CC_REGISTRY_GET_BLOB), after);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), 0);
+    end_failover(&t);
+}
+
+/* No node would pull it. */
+static void the_state_of_a_suspended_set_is_read_at_once(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_failover(&t);
+    op_edit_spec(&t, 2, "{'agent':{'image':'" IMG "'},'suspend':true}");
+    put_capture(&t, "new", "2026-01-02T00:00:00Z");
+    damage_config(&t, "new");
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert(op_has_event(&t, "skips CocoonSnapshot new"));
     end_failover(&t);
 }
 
@@ -328,6 +386,8 @@ static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lo
                                         a_late_one_of_another_vm_displaces_none,
                                         an_unusable_capture_gives_way,
                                         a_damaged_checkpoint_is_skipped_and_kept,
+                                        an_intact_state_is_read_once_if_its_pod_fails,
+                                        the_state_of_a_suspended_set_is_read_at_once,
                                         an_error_page_is_no_absent_base};
 
 START_TEST(checkpoints__cases) {

@@ -1,6 +1,7 @@
 /* Periodic copies, and invariant (u): once the faults have ended, :base soon has recent memory of each running guest
  * that copies protect. Copies share a damaged pack only until its next read-back, so a damaged base is whole again at
- * most that much later. Hosts make copies in most of the seeds in which they have drafts. */
+ * most that much later. A local fork inherits only a base from its own past (base_failovers.c). Hosts make copies in
+ * most of the seeds in which they have drafts. */
 #ifndef SIM_COPIES_H
 #define SIM_COPIES_H
 

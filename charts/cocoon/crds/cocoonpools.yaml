@@ -133,7 +133,8 @@ spec:
                         description: Which guests are saved before they are removed. While the set exists, such a guest is
                           kept for 24 hours after an edit or a deleted pod. always and main-only also keep it as a snapshot
                           tagged latest, which outlives the set. until-deleted keeps nothing once the set is deleted, and
-                          never saves nothing.
+                          never keeps no removed guest. Running guests get periodic copies under each policy, unless disruptionPolicy
+                          is discard.
                         type: string
                         default: until-deleted
                         enum:

@@ -362,7 +362,7 @@ SUITES = [
     vm("qemu-forks", 300, f"{QEMU} {OP}snapshot/", WITH_CLIENT, samples=release(80, "no_blob_is_sent")),
     vm("discards", 1500, "vk-cocoon/provider/ops/discard cocoon-operator/cocoonset/memory/discards", WITH_CLIENT,
        samples=ci(90, "sub_agent_is_scaled_away") + release(100, "guest_of_0_7_is_kept")),
-    vm("reboot", 1000, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT,
+    vm("reboot", 1300, f"{CLIENT}_reboot {PLUGIN}commands/reboot {QEMU}machine/create", WITH_CLIENT,
        samples=release(100, "guest_of_0_6_gets_no_larger_disk")),
     vm("reboot-rows", 2500, f"{VK}provider/ops/reboot {VK}provider/ops/disk_boot {QEMU}machine/frozen_disk {GUEST}system/sync",
        f"SEED=${{SEED:-${{CODE_SEED:-}}}} {WITH_CLIENT}", samples=release(140, "guest_of_0_7_is_saved_again_if_it_has_thawed")),

@@ -1,6 +1,7 @@
 #include "guest/state.h"
 
 #include "base/text.h"
+#include "guest/reboot.h"
 #include "meta/pod_reason.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
@@ -29,7 +30,8 @@ bool op_pod_may_have_run(const struct cc_pod *pod) {
 
 bool op_pod_left_without_running(const struct cc_pod *pod) {
     return !op_pod_may_have_run(pod) &&
-           !cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING);
+           (!cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING) ||
+            op_reboot_boot_is_pending(pod));
 }
 
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod) {

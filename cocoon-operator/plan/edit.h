@@ -3,9 +3,10 @@
  * size that is not applied remains visible as a difference from the spec. Pure.
  *
  * A change of the pod by an admission webhook or a LimitRange does not count as an edit, and neither does another
- * notation of a quantity. An edit during the first boot, which includes the pull of the image, waits until that boot
- * has ended. An edit is not applied if it would give a macOS guest a new pod, or changes `nodePool` without a
- * registry. A resumed guest may also keep `noDirectIO` after it is turned off. */
+ * notation of a quantity. An edit during the first boot waits until that boot has ended, which a main agent's node
+ * does at once while it pulls the image (meta/outdated_pod.h). An edit is not applied if it would give a macOS guest a
+ * new pod, or changes `nodePool` without a registry. A resumed guest may also keep `noDirectIO` after it is turned off.
+ */
 #ifndef OP_PLAN_EDIT_H
 #define OP_PLAN_EDIT_H
 

@@ -347,6 +347,7 @@ class Sandbox:
                timeout: Duration | None = TIMEOUT) -> Reboot:
         """Boots the guest from its own disk, with any size that is given, and returns when it is Ready. Its files stay.
         Its memory is lost, so earlier commands and processes raise CommandLost. It also resumes a paused sandbox.
+        Only the start command gets its stop signal first, and ten seconds to end.
 
         A guest that cannot sync its files boots as after a power cut: a warning is logged, and the result's `synced`
         is False. What cannot work, such as less storage, raises ConditionError and changes nothing. It needs the right

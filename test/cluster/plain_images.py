@@ -52,6 +52,20 @@ def busybox(folder):
     return write_layout(folder, [tar_of(busybox_entries())], {"Cmd": ["sh"]})
 
 
+def redis(folder):
+    """Debian's Redis without a configuration file, as in the official image."""
+    with tempfile.TemporaryDirectory() as packages:
+        subprocess.run(["sh", "-ec", 'apt-get -qq download redis-tools libatomic1 libjemalloc2 liblzf1; for deb in *.deb; do dpkg-deb -x "$deb" .; done'],
+                       cwd=packages, check=True)
+        programs = {"redis-server": f"{packages}/usr/bin/redis-check-rdb", "redis-cli": f"{packages}/usr/bin/redis-cli"}
+        unpacked = next(pathlib.Path(packages).glob("usr/lib/*-linux-gnu"))
+        listing = subprocess.check_output(["ldd", *programs.values()], env=os.environ | {"LD_LIBRARY_PATH": str(unpacked)}, text=True)
+        files = {f"bin/{name}": path for name, path in programs.items()}
+        files |= {path.removeprefix(f"{packages}/usr")[1:]: path for path in re.findall(r"(/\S+) \(0x", listing)}
+        layer = tar_of([entry("data/"), *(entry(name, pathlib.Path(path).read_bytes(), mode=0o755) for name, path in files.items())])
+    return write_layout(folder, [tar_of(busybox_entries()), layer], {"Cmd": ["redis-server"], "WorkingDir": "/data"})
+
+
 def static_binary(folder):
     return write_layout(folder, [tar_of([witness_entry(), symlink("init", WITNESS)])], {"Cmd": [WITNESS, "serve"]})
 

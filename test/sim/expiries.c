@@ -159,8 +159,11 @@ void sim_expiries_check_delete(struct sim_daemon *daemon, const char *path, cons
     name[strcspn(name, "?")] = '\0';
     const json_t *snapshot = at ? sim_snapshot(world, name) : NULL;
     const char *kind = kind_of(snapshot), *owner = sim_annotation(snapshot, CC_KEY_SET_UID);
+    /* The capture for a reboot's undo has no source, and so holds no guest before it is ready. */
+    bool is_empty = !cc_text_equal(sim_text(snapshot, "status", "phase"), "Ready") &&
+                    !strstr(sim_annotation(snapshot, "cocoonset.cocoonstack.io/members"), "sha256:");
 
-    if (!kind || cc_text_equal(kind, CC_KIND_CHECKPOINT) || sim_is_deleting(snapshot) ||
+    if (!kind || is_empty || cc_text_equal(kind, CC_KIND_CHECKPOINT) || sim_is_deleting(snapshot) ||
         (*version && !cc_text_equal(version, sim_text(snapshot, "metadata", "resourceVersion"))))
         return;
     sim_expiries_observe(world);

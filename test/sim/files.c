@@ -8,12 +8,14 @@
 #include "runtime/guest_calls.h"
 #include "support/node/fake_host_internal.h"
 
+#define MODE_WORD 5     /* of cocoon-guest's ensure */
 #define FROZEN_MS 30000 /* CG_FROZEN_MS of cocoon-guest */
 
 struct sim_files {
     uint64_t last_run;  /* the state in which a VM of the guest was last seen running */
     char frozen_id[32]; /* of the VM; "" = none. */
     int64_t thaws_ms;
+    uint64_t stopped_in; /* the state in which its command has ended; 0 = it has been started since */
 };
 
 static struct sim_files *files_of(struct sim_vm *vm) {
@@ -49,6 +51,23 @@ void sim_files_note_running(struct sim_vm *vm, const struct fake_vm *live) {
     files_of(vm)->last_run = live->memory;
 }
 
+/* The command writes as it ends. */
+static void note_ensure(struct sim_world *world, struct sim_vm *vm, struct fake_vm *live, const char *mode) {
+    struct sim_files *files = files_of(vm);
+
+    if (!cc_text_equal(mode, "none")) {
+        files->stopped_in = 0;
+    } else if (!sim_files_has_stopped(world, vm, live->memory)) {
+        sim_files_work(world, vm, live);
+        files->stopped_in = live->memory;
+        sim_trace(world, "ledger", "%s stops its command in state %llu", vm->name, (unsigned long long)live->memory);
+    }
+}
+
+bool sim_files_has_stopped(const struct sim_world *world, const struct sim_vm *vm, uint64_t memory) {
+    return vm->files && vm->files->stopped_in && sim_memory_includes(world, memory, vm->files->stopped_in);
+}
+
 void sim_files_note_exec(const struct sim_daemon *node, const char *vm_name, const char *const *argv, size_t argc) {
     struct sim_world *world = node->world;
     struct sim_vm *vm = sim_ledger_vm(world, vm_name);
@@ -57,6 +76,8 @@ void sim_files_note_exec(const struct sim_daemon *node, const char *vm_name, con
 
     if (live && is_guest_program && cc_text_equal(argv[1], "setup"))
         files_of(vm)->thaws_ms = 0;
+    if (live && is_guest_program && cc_text_equal(argv[1], "ensure") && !vm->is_pooled)
+        note_ensure(world, vm, live, argv[MODE_WORD]);
     if (!live || !cc_text_equal(argv[is_guest_program], "sync"))
         return;
     advance(vm, live, sim_memory_synced(world, live->memory));

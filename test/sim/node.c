@@ -245,6 +245,7 @@ static void open_provider(struct sim_node_core *core) {
         .check_delay_ms = SIM_CHECK_DELAY_MS,
         .cached_snapshots_max = SIM_CACHED_SNAPSHOTS,
         .late_write_ms = CC_LATE_WRITE_MS,
+        .allows_lossy_hibernates = true, /* for scenarios_old_cli.c; all other hosts have `vm hibernate` */
         .pre_copy_ms = SIM_PRE_COPY_MS,
         .copies_need_login = daemon->world->registry_access != SIM_ACCESS_DECLARED,
         .copy_interval_ms = daemon->world->copy_interval_ms,

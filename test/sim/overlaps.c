@@ -155,6 +155,17 @@ CC_YIELDS static void prepare(struct user *user) {
     wait_up_to(user, 15000);
 }
 
+/* The boot is slow, so that the revert meets each stage. */
+CC_YIELDS static void edit_and_revert(struct user *user, size_t host) {
+    fake_host_set_latency(user->world->hosts[host], "vm clone", sim_random_between(&user->random, 0, 8000));
+    edit_size(user);
+    wait_up_to(user, 12000);
+    if (is_usable(user))
+        undo_edits(user);
+    wait_up_to(user, 8000);
+    fake_host_set_latency(user->world->hosts[host], "vm clone", 0);
+}
+
 CC_YIELDS static void play_round(struct user *user) {
     struct sim_world *world = user->world;
     size_t host = story_index_of(world, POD);
@@ -165,6 +176,8 @@ CC_YIELDS static void play_round(struct user *user) {
         fail_probe(user, host);
         wait_up_to(user, 20000);
     }
+    if (is_usable(user) && one_in(user, 4))
+        edit_and_revert(user, host);
     if (is_usable(user) && one_in(user, 3))
         edit_size(user);
     else if (is_usable(user))

@@ -24,6 +24,7 @@ struct sim_reboot {
     char went_back_in[ID_BYTES]; /* a VM came up with less than the guest had while that reboot was active */
     char vm_id[32];              /* of the boot */
     uint64_t booted_memory;
+    bool had_stopped, next_had_stopped; /* its command had ended before that boot, and before the one that has begun */
     uint64_t confirmed, next_confirmed; /* the guest's last write before that boot, and before the one that has begun */
 };
 
@@ -64,6 +65,24 @@ static bool is_kept(struct sim_world *world, const struct sim_vm *vm, uint64_t m
     return false;
 }
 
+uint64_t sim_reboots_undo(struct sim_world *world, const struct sim_vm *vm) {
+    json_t *record cc_cleanup(cc_json_decref_p) =
+        json_loads(sim_annotation(sim_set(world, vm->set), CC_KEY_REBOOT), 0, NULL);
+    const json_t *undo = sim_snapshot(world, cc_text_or(cc_json_text(record, "undo"), "-"));
+
+    return cc_text_equal(sim_text(undo, "status", "phase"), "Ready")
+               ? sim_ledger_value_at(world, vm->name, sim_text(undo, "status", "tag"))
+               : 0;
+}
+
+/* An undo from before the stop is enough if the disk has all later writes. */
+static bool can_be_undone(struct sim_world *world, const struct sim_vm *vm, uint64_t memory) {
+    uint64_t undo = sim_reboots_undo(world, vm);
+
+    return is_kept(world, vm, memory) || (undo > 0 && sim_memory_includes(world, memory, undo) &&
+                                          sim_last_write_on_disk(world, memory) == sim_last_write(world, memory));
+}
+
 void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_options *options) {
     struct sim_world *world = node->world;
     struct fake_host *host = world->hosts[node->index];
@@ -74,6 +93,7 @@ void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_optio
     char id[ID_BYTES];
 
     reboot_of(vm)->next_confirmed = sim_files_last_confirmed(world, vm);
+    vm->reboot->next_had_stopped = source && sim_files_has_stopped(world, vm, source->memory);
     if (node->is_dead || !source || vm->is_forfeit || vm->is_stray[node->index])
         return;
     /* A VM that was lost right after its boot comes up from the same disk again. */
@@ -81,7 +101,7 @@ void sim_reboots_check_boot(struct sim_daemon *node, const struct vk_clone_optio
         sim_violation(world, "q", "%s discards memory %llu of %s, and no reboot is under way", node->name,
                       (unsigned long long)source->memory, vm->name);
     /* Only scenarios are checked, because the users of random runs delete snapshots and use up their quota. */
-    if (world->options->scenario && world->undo_s > 0 && !is_kept(world, vm, source->memory))
+    if (world->options->scenario && world->undo_s > 0 && !can_be_undone(world, vm, source->memory))
         sim_violation(world, "q", "%s boots the disk of %s before a CocoonSnapshot has its memory", node->name,
                       vm->name);
 }
@@ -96,8 +116,10 @@ void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name) {
     if (!live || !live->has_booted_disk || !*accepted(sim_set(node->world, vm->set), id))
         return;
     /* A second boot of the same disk follows the loss of the first one's VM, which has its own report. */
-    if (!cc_text_equal(id, vm->reboot->booted_for) || live->booted_memory != vm->reboot->booted_memory)
+    if (!cc_text_equal(id, vm->reboot->booted_for) || live->booted_memory != vm->reboot->booted_memory) {
         vm->reboot->confirmed = vm->reboot->next_confirmed;
+        vm->reboot->had_stopped = vm->reboot->next_had_stopped;
+    }
     snprintf(vm->reboot->booted_for, sizeof vm->reboot->booted_for, "%s", id);
     snprintf(vm->reboot->vm_id, sizeof vm->reboot->vm_id, "%s", live->record->id);
     vm->reboot->booted_memory = live->booted_memory;
@@ -165,6 +187,8 @@ static void check_completed(struct sim_world *world, const struct sim_vm *vm, co
                       "set %s calls reboot %s %s, but its guest had confirmed write %llu, and the disk has %llu",
                       vm->set, id, is_synced ? "synced" : "completed", (unsigned long long)vm->reboot->confirmed,
                       (unsigned long long)on_disk);
+    if (is_synced && !vm->reboot->had_stopped)
+        sim_violation(world, "q", "set %s calls reboot %s synced, but its command was not stopped", vm->set, id);
     if (cc_text_equal(id, vm->reboot->went_back_in) && cc_text_equal(cc_json_text(loss, "cause"), "Rebooted"))
         sim_violation(world, "q", "set %s reports only reboot %s, during which its guest went back", vm->set, id);
 }
@@ -194,11 +218,22 @@ void sim_reboots_tick(struct sim_world *world) {
     }
 }
 
+static bool waits_for_its_command(const struct sim_world *world, const struct sim_vm *vm) {
+    const json_t *pod = sim_pod(world, vm->pod);
+
+    return cc_text_equal(sim_annotation(pod, CC_KEY_LIFECYCLE_STATE), "ready") &&
+           sim_files_has_stopped(world, vm, sim_memory_on_hosts(world, vm->name));
+}
+
 bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes) {
     for (const struct sim_vm *vm = world->vms; vm; vm = vm->next) {
         const json_t *set = sim_set(world, vm->set);
         char id[ID_BYTES];
 
+        if (waits_for_its_command(world, vm)) {
+            snprintf(buffer, bytes, "the command of %s was stopped, and has not been started again", vm->name);
+            return false;
+        }
         if (!*accepted(set, id) && !cc_text_equal(shown(set, "phase"), "Rebooting") &&
             !*sim_annotation(set, CC_KEY_REBOOT_REQUEST))
             continue;

@@ -17,9 +17,11 @@ void sim_reboots_note_boot(struct sim_daemon *node, const char *vm_name);
 void sim_reboots_note_birth(struct sim_world *world, struct sim_vm *vm, uint64_t memory);
 /* Whether the operator's patch of a set changes no more of the spec than a user's request for a reboot asks for. */
 bool sim_reboots_ask_for(const json_t *set, const json_t *patch);
+/* The memory in the ready undo that the record of the guest's set names; 0 = none. */
+uint64_t sim_reboots_undo(struct sim_world *world, const struct sim_vm *vm);
 /* Compares each status.reboot with what has happened. */
 void sim_reboots_tick(struct sim_world *world);
-/* Returns false if a set's reboot has not ended, and names the set in the buffer. */
+/* Returns false if a set's reboot has not ended or has left a command stopped, and says which in the buffer. */
 bool sim_reboots_rest(struct sim_world *world, char *buffer, size_t bytes);
 
 /* As the client does it. memory: a quantity, or NULL. False = the API server refused. */

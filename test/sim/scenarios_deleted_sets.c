@@ -257,7 +257,8 @@ CC_YIELDS static void many_reboots(struct sim_world *world) {
         story_settle(world);
     }
     expect(world, is_kept == is_stored(world, discarded), "reboots do not displace a discarded guest");
-    expect_without_faults(world, is_kept && count_of(world, CC_KIND_DISCARDED) == 4,
+    /* This guest does not freeze its file system, so each reboot keeps both its undo and its save. */
+    expect_without_faults(world, is_kept && count_of(world, CC_KIND_DISCARDED) == 1 + (3 * 2),
                           "the set keeps that guest and three reboots");
     story_delete_set(world);
     expect(world, count_of(world, CC_KIND_DISCARDED) == 0, "they go with the set");

@@ -277,6 +277,14 @@ CC_YIELDS static void story_deferred_reboot(struct sim_world *world) {
     world->hosts[0]->platform = SIM_BOOTS_DISKS;
     sim_sleep(world, SIM_CHECK_DELAY_MS); /* until its Node shows that */
     damage_trusted_pack(world, &(struct sim_set_spec){.policy = "never"});
+    /* The capture for the undo would replace the damaged pack before the save. */
+    fake_kube_fail(world->api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                         .method = "POST",
+                                                         .path = "/cocoonsnapshots",
+                                                         .count = 1,
+                                                         .status = 403,
+                                                         .reason = "Forbidden",
+                                                         .message = "exceeded quota"});
     sim_user_reboot(world, "a", NULL);
     expect_prompt_repair(world, "reboot");
     story_settle(world);

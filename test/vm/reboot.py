@@ -3,6 +3,7 @@ import asyncio
 import json
 import os
 import pathlib
+import re
 import sys
 
 os.environ.setdefault("PATIENCE", "300")  # for an emulated boot on a busy machine
@@ -36,6 +37,10 @@ CHECKER = """
 import sqlite3
 database = sqlite3.connect("/rows.db", timeout=300)
 print(*database.execute("pragma integrity_check").fetchone(), *database.execute("select count(*), max(number) from rows").fetchone())"""
+
+# It has /value only in its memory, and needs two seconds to write it.
+LAST_WRITE = """trap 'sleep 2; echo $value >> /last; exit' TERM; echo $$ > /pid
+while :; do [ ! -e /value ] || { read value < /value; rm /value; }; sleep 0.1; done"""
 
 
 def size(box):
@@ -164,6 +169,53 @@ def grows_by_an_edit(case):
         expect("the size and the file", (size(box), box.read("/late")), (DOUBLE, b"kept\n"))
 
 
+def expect_last_writes(case, box):
+    """Through a resize, a reboot that fails, and the undo."""
+    def tell(value):
+        box.shell(f"echo {value} > /next; mv /next /value; while [ -e /value ]; do sleep 0.1; done", check=True)
+
+    case.edit(box.name, agent={"command": ["sh", "-c", LAST_WRITE]})
+    tell("first")
+    before = boot_id(box), box.read("/pid")
+    expect("the resize", (box.reboot(memory="1Gi"), size(box), box.read("/last")), (Reboot(synced=True), (1, 1024, 10), b"first\n"))
+    undo = re.search(r"[\w.-]+-discarded-\w+", case.losses()[box.pod_name]["message"])[0]
+
+    tell("second")
+    rebooted = boot_id(box)
+    box.shell("rm /.cocoon/image; mkdir /.cocoon/image", check=True)  # process 1 then powers off at the next boot
+    raised(ConditionError, "the VM stopped before its guest responded", box.reboot)
+    tell("third")
+    expect("the guest after a failed reboot", (boot_id(box), box.read("/last")), (rebooted, b"first\nsecond\n"))
+
+    box.restore(undo, timeout=PATIENCE)
+    tell("fourth")
+    expect("the undo's guest and program", (boot_id(box), box.read("/pid"), box.shell("cat /last").text), (*before, ""))
+
+
+def command_keeps_its_last_write(case):
+    with booted(case) as (_, box):
+        expect_last_writes(case, box)
+
+
+def command_of_0_8_keeps_its_last_write(case):
+    node, user = case.add_node(), Tenant(case)
+    with run_by(case, node, "0.8.0"):
+        box = create(case.cluster.image_of(plain_images.busybox), cpu=1, memory="512Mi", spec={"nodePool": case.pool}, **user.access)
+    with box:
+        wait("its labels", PATIENCE, lambda: TRAIT + "prepares-mounts" in traits(case, node))
+        expect_last_writes(case, box)
+
+
+def redis_keeps_its_last_write(case):
+    def ask(*words):
+        wait("Redis responds", PATIENCE, lambda: box.run(["redis-cli", "ping"]).text == "PONG\n", 0.5)
+        return box.run(["redis-cli", *words], check=True).text.strip()
+
+    with booted(case, plain_images.redis) as (_, box):
+        expect("the write, and Redis's files", (ask("set", "key", "last"), box.shell("ls /data").text), ("OK", ""))
+        expect("the resize", (box.reboot(memory="1Gi"), size(box), ask("get", "key")), (Reboot(synced=True), (1, 1024, 10), "last"))
+
+
 def edits_that_keep_the_guest(case):
     with booted(case, VK_ALLOWED_NETWORKS="second") as (_, box):
         before, process = boot_id(box), box.start(["sleep", "1000"])
@@ -252,4 +304,5 @@ if __name__ == "__main__":
     sys.exit(run_suite([], [grows_while_sqlite_writes, fork_grows_and_spares_its_source, operator_is_killed_at_each_step,
                             node_is_killed_at_each_step, grows_by_an_edit, edits_that_keep_the_guest, paused_claim_keeps_its_last_file,
                             wedged_guest_boots_as_after_a_power_cut, stranded_snapshot_gives_back_its_files,
+                            command_keeps_its_last_write, command_of_0_8_keeps_its_last_write, redis_keeps_its_last_write,
                             guest_of_0_6_gets_no_larger_disk], cluster_class=Cluster))

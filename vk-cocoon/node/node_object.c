@@ -29,7 +29,9 @@
 #include "meta/host_fitness.h"
 #include "meta/keys.h"
 #include "meta/memory_pressure.h"
+#include "meta/mounts.h"
 #include "meta/platform.h"
+#include "meta/reboot.h"
 #include "meta/runtime.h"
 
 #define KEY_TYPE "type"
@@ -108,6 +110,8 @@ static json_t *build_labels(const struct vk_node_identity *identity) {
     cc_platform_add_labels(platform_of(identity), labels);
     if (cc_json_member(labels, CC_RUNTIME_LABEL))
         cc_json_set_text(labels, CC_TRAIT_LABEL_PREFIX CC_TRAIT_SPLIT_IMAGES, "true");
+    if (cc_json_member(labels, CC_KEY_MOUNTS_IMAGES))
+        cc_json_set_text(labels, CC_KEY_PREPARES_MOUNTS, "true");
     return labels;
 }
 

@@ -1,7 +1,7 @@
 /* snapshot save, vm hibernate and vm restore: one at a time for each VM, and never killed (cli_detached.c).
  *
  * Hibernate is unsupported, without effect, when the help lacks `vm hibernate` or `vm restore`, when cocoon says so,
- * and with `VK_HIBERNATE_METHOD=save` (decision 82). In the first case the node refuses to hibernate a pod, unless
+ * and with `VK_HIBERNATE_METHOD=save` (decision 82). In the first two cases the node refuses to hibernate a pod, unless
  * that variable is set.
  *
  * The description of a guest's snapshot is a stored format: `vk-cocoon hibernate vm=<id> started=<started_at>`, or

@@ -137,6 +137,8 @@ static void place(const struct job *job, const struct cc_guest_status *guest) {
     if (is_free && job->snapshot && *job->snapshot->evicted_pod &&
         cc_name_is_dns1123_subdomain(job->snapshot->drafted_on))
         cc_pod_place(job->pod, NULL, job->snapshot->drafted_on);
+    else if (is_free && boots_disk(job) && guest && !cc_text_is_empty(guest->node_name))
+        cc_pod_place(job->pod, NULL, guest->node_name); /* it has the snapshot, and the images of new mounts */
     else if (cc_text_equal(job->item->phase, OP_PHASE_WAKING) && *last_node)
         cc_pod_place(job->pod, NULL, last_node);
     else if (bound && job->snapshot && (*job->snapshot->evicted_pod || (needs_keys && !has_keys)))

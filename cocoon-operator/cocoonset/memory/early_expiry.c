@@ -76,6 +76,22 @@ static int64_t reboot_number(const struct op_pass *pass, const struct cc_object 
     return number;
 }
 
+/* A reboot can have two snapshots, which share its number. */
+static size_t count_later_reboots(const struct op_pass *pass, const struct cc_object_list *snapshots, int64_t number) {
+    for (size_t count = 0;; count++) {
+        int64_t next = INT64_MAX;
+
+        for (size_t i = 0; number > 0 && i < snapshots->count; i++) {
+            int64_t other = reboot_number(pass, snapshots->items[i]);
+
+            next = other > number && other < next ? other : next;
+        }
+        if (next == INT64_MAX)
+            return count;
+        number = next;
+    }
+}
+
 /* Each is deleted in the version that was read: the user may be removing the time to live. */
 CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *snapshots, enum cc_set_event event,
                             struct cc_err *err) {
@@ -86,11 +102,9 @@ CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *s
         struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
         struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
         struct cc_kept kept = cc_kept_of_snapshot(cc_cocoonsnapshot_of(snapshots->items[i]));
-        int64_t number = reboot_number(pass, snapshots->items[i]);
         bool is_due = false;
 
-        for (size_t k = 0; number > 0 && k < snapshots->count; k++)
-            kept.later_reboots += reboot_number(pass, snapshots->items[k]) > number;
+        kept.later_reboots = count_later_reboots(pass, snapshots, reboot_number(pass, snapshots->items[i]));
         rc = cc_object_is_deleting(meta) ? 0 : may_go(pass, kept, event, meta->name, &is_due, err);
         if (is_due)
             rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
@@ -150,30 +164,44 @@ int op_expire_tags_with_set(struct op_pass *pass, const char *vm_name, struct cc
     return rc;
 }
 
-/* Only a completed reboot's snapshot gets a number. After any other, it may have the only working guest. */
+static bool is_of_last_reboot(const struct op_pass *pass, const struct cc_object *object) {
+    const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(object);
+
+    return op_snapshot_is_kind(snapshot, CC_KIND_DISCARDED) && cc_cocoonsnapshot_is_ready(snapshot) &&
+           (op_snapshot_has_copy(snapshot, pass->reboot.snapshot) ||
+            cc_text_equal(object->meta.name, pass->reboot.undo));
+}
+
+/* Only a completed reboot's snapshots get a number. After any other, they may have the only working guest. */
 CC_YIELDS static int number_last_reboot(struct op_pass *pass, struct cc_err *err) {
-    const struct cc_object_meta *meta = NULL;
     int64_t highest = 0;
+    bool has_written = false;
+    int rc = 0;
 
-    for (size_t i = 0; pass->reboot.stage == OP_REBOOT_COMPLETED && i < pass->snapshots.count; i++) {
-        const struct cc_cocoonsnapshot *snapshot = cc_cocoonsnapshot_of(pass->snapshots.items[i]);
-        int64_t number = reboot_number(pass, &snapshot->base);
-
-        highest = number > highest ? number : highest;
-        if (!cc_strmap_has(&snapshot->base.meta.annotations, CC_KEY_REBOOT_NUMBER) &&
-            op_snapshot_is_kind(snapshot, CC_KIND_DISCARDED) && op_snapshot_has_copy(snapshot, pass->reboot.snapshot))
-            meta = &snapshot->base.meta;
-    }
-    if (!meta)
+    if (pass->reboot.stage != OP_REBOOT_COMPLETED)
         return 0;
-    struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
-    json_t *patch cc_cleanup(cc_json_decref_p) =
-        json_pack("{s:{s:s, s:{s:s}}}", "metadata", "uid", meta->uid, "annotations", CC_KEY_REBOOT_NUMBER,
-                  cc_arena_printf(&pass->arena, "%lld", (long long)highest + 1));
-    int rc = cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.snapshots, &ref, patch,
-                                  NULL, err);
+    for (size_t i = 0; i < pass->snapshots.count; i++) {
+        int64_t number = reboot_number(pass, pass->snapshots.items[i]);
 
-    op_snapshots_list(pass);
+        highest = number > highest && !is_of_last_reboot(pass, pass->snapshots.items[i]) ? number : highest;
+    }
+    for (size_t i = 0; rc == 0 && i < pass->snapshots.count; i++) {
+        const struct cc_object_meta *meta = &pass->snapshots.items[i]->meta;
+
+        if (cc_strmap_has(&meta->annotations, CC_KEY_REBOOT_NUMBER) ||
+            !is_of_last_reboot(pass, pass->snapshots.items[i]))
+            continue;
+        struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
+        json_t *patch cc_cleanup(cc_json_decref_p) =
+            json_pack("{s:{s:s, s:{s:s}}}", "metadata", "uid", meta->uid, "annotations", CC_KEY_REBOOT_NUMBER,
+                      cc_arena_printf(&pass->arena, "%lld", (long long)highest + 1));
+
+        rc = cc_kube_patch_cached(pass->controller->options.kube, pass->controller->options.snapshots, &ref, patch,
+                                  NULL, err);
+        has_written = true;
+    }
+    if (has_written)
+        op_snapshots_list(pass);
     return rc;
 }
 

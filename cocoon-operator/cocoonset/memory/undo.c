@@ -64,11 +64,12 @@ bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_
     return false;
 }
 
-int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest, const char **ret_note,
+int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *name, const char **ret_note,
                   struct cc_err *err) {
-    const char *name = op_keep_name(pass, pod_name, digest), *vm_name = op_pass_vm_name(pass, pod_name);
+    const char *vm_name = op_pass_vm_name(pass, pod_name);
     const struct cc_cocoonsnapshot *kept cc_cleanup(op_snapshot_unref_p) = op_snapshots_get(pass, name);
-    bool has_copy = op_snapshot_has_copy(kept, digest);
+    bool has_copy = kept && op_snapshot_is_kind(kept, CC_KIND_DISCARDED) && cc_cocoonsnapshot_is_ready(kept) &&
+                    !cc_object_is_deleting(&kept->base.meta);
     const char *tag = has_copy ? kept->status.tag : name + strlen(pod_name) + 1;
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
 

@@ -13,8 +13,9 @@ CC_YIELDS CC_MUST_USE int op_undo_keep(struct op_pass *pass, const char *pod_nam
  * only a transient error is returned. */
 CC_YIELDS CC_MUST_USE int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const char *vm_name,
                                                  const struct op_tag *displaced, struct cc_err *err);
-/* Begins the retention of op_undo_keep's copy of that manifest again. *ret_note names it for a message, or is "". */
-CC_YIELDS CC_MUST_USE int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *digest,
+/* Begins the retention of the discarded guest with that name (op_keep_name) again. *ret_note names it for a message, or
+ * is "". */
+CC_YIELDS CC_MUST_USE int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *name,
                                         const char **ret_note, struct cc_err *err);
 /* Such a copy is pending. */
 bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name);

@@ -8,8 +8,8 @@
  * revert of the edit ends it at once.
  *
  * To end a reboot, the operator stores the reason `GivingUp`, and deletes the pod that has `boot-from`. The guest then
- * resumes from its snapshot with its memory. After an edit the spec is the user's, so the guest's pods get the size in
- * `status.guests`.
+ * resumes from its snapshot with its memory, and its node starts the command again. After an edit the spec is the
+ * user's, so the guest's pods get the size in `status.guests`.
  *
  * If a node hibernates the guest without `sync-result`, or runs it without `booted-from`, the reboot fails and the
  * guest has lost nothing. */
@@ -25,6 +25,8 @@
 #include "cocoonset/pass/pod_writes.h"
 #include "cocoonset/pass/set_writes.h"
 #include "cocoonset/requests/reboot_begin.h"
+#include "cocoonset/requests/reboot_images.h"
+#include "cocoonset/requests/reboot_undo.h"
 #include "meta/memory_pressure.h"
 #include "meta/platform.h"
 #include "meta/pod_reason.h"
@@ -33,6 +35,8 @@
 
 #define PATIENCE_MS 180000 /* from the first failure of a stage to the end of the reboot */
 #define NO_RESUME_MS 30000 /* the same for a guest that no host resumes, which is then booted without a sync */
+#define KEEPING_MS 900000  /* for a copy of the save, which may have to be read back whole */
+#define KEEPING "Keeping"
 #define GIVING_UP "GivingUp"
 #define NOT_FROZEN "the guest's writes could not be held from its sync to its save, so its disk may lack the latest"
 
@@ -107,12 +111,7 @@ static const char *find_failure(const struct op_reboot_step *step) {
 
 /* Returns the time since this process first saw a failure in the present stage, or 0 if it has seen none. */
 static int64_t stalled_ms(const struct op_reboot_step *step) {
-    bool is_failing = find_failure(step) != NULL;
-    struct op_set_notes *notes = op_notes_put(&step->pass->controller->notes, step->pass->set);
-
-    if (notes && is_failing && notes->reboot_stalled.ns == 0)
-        notes->reboot_stalled = cc_now_mono();
-    return notes && notes->reboot_stalled.ns != 0 ? cc_mono_diff_ms(cc_now_mono(), notes->reboot_stalled) : 0;
+    return op_reboot_stalled_ms(step, find_failure(step) != NULL);
 }
 
 static bool has_stalled(const struct op_reboot_step *step, int64_t patience_ms) {
@@ -154,6 +153,23 @@ CC_YIELDS static int stop_unsynced(struct op_reboot_step *step, const char *why,
     return advance(step, OP_REBOOT_STOPPING, "Stopping", cc_arena_printf(arena, "%s; it is being stopped", why), err);
 }
 
+/* Whatever can be done while the guest runs comes before the request, which stops its command. */
+CC_YIELDS static int request_sync(struct op_reboot_step *step, struct cc_err *err) {
+    struct op_reboot_images images;
+    bool is_undo_pending;
+    int rc = op_reboot_prepare_images(step, &images, err);
+
+    if (rc != 0 || images.are_pending)
+        return rc;
+    if (images.error)
+        return fail(step, "NotPrepared", images.error, err);
+    rc = op_reboot_take_undo(step, &is_undo_pending, err);
+    if (rc != 0 || is_undo_pending)
+        return rc;
+    return op_pass_annotate_pod(step->pass, step->main, (struct cc_pair){CC_KEY_SYNC_REQUEST, step->next.id}, false,
+                                err);
+}
+
 CC_YIELDS static int await_sync(struct op_reboot_step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
     const char *state = cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE);
@@ -172,7 +188,7 @@ CC_YIELDS static int await_sync(struct op_reboot_step *step, struct cc_err *err)
     if (step->next.is_synced)
         return advance(step, OP_REBOOT_STOPPING, "Stopping", "the guest has synced its files, and is being saved", err);
     if (has_sync_result(step, CC_SYNC_FAILED))
-        return stop_unsynced(step, "the guest did not respond, or has no sync program", err);
+        return stop_unsynced(step, "the guest did not respond, did not stop its command, or has no sync program", err);
     if (cannot_resume(step))
         return stop_unsynced(step, "no host can resume the guest", err);
     if (cc_text_equal(cc_pod_annotation(pod, CC_KEY_SYNC_REQUEST), step->next.id))
@@ -183,8 +199,7 @@ CC_YIELDS static int await_sync(struct op_reboot_step *step, struct cc_err *err)
     if (!op_pod_has_vm(pod) || cc_pod_is_hibernating(pod) || cc_text_equal(state, CC_STATE_HIBERNATING) ||
         cc_text_equal(state, CC_STATE_HIBERNATED))
         return 0;
-    return op_pass_annotate_pod(step->pass, step->main, (struct cc_pair){CC_KEY_SYNC_REQUEST, step->next.id}, false,
-                                err);
+    return request_sync(step, err);
 }
 
 /* *ret_is_free: no pod has the name, and no failover is about to replace the snapshot. Only then is *ret set. */
@@ -205,10 +220,24 @@ CC_YIELDS static int find_snapshot(struct op_reboot_step *step, bool *ret_is_fre
     return rc;
 }
 
+/* The guest is stopped meanwhile, so it resumes if its save cannot be kept in time. rc is that of op_undo_keep. */
+CC_YIELDS static int await_copy(struct op_reboot_step *step, int rc, struct cc_err *err) {
+    if (rc == CC_CANCELED)
+        return rc;
+    if (!cc_text_equal(step->next.reason, KEEPING))
+        return advance(step, OP_REBOOT_STOPPING, KEEPING, "the guest is saved, and that save is being kept", err);
+    if (op_reboot_stalled_ms(step, true) < (rc != 0 ? PATIENCE_MS : KEEPING_MS))
+        return rc;
+    return fail(step, "NotKept",
+                cc_arena_printf(&step->pass->arena, "the guest resumes, because its save could not be kept: %s",
+                                rc != 0 ? err->msg : "its CocoonSnapshot did not become ready within 15 minutes"),
+                err);
+}
+
 CC_YIELDS static int order_boot(struct op_reboot_step *step, struct cc_err *err) {
     struct op_pass *pass = step->pass;
     struct op_choice choice;
-    const char *kept = NULL;
+    const char *kept = "";
     bool is_free;
     int rc = find_snapshot(step, &is_free, &choice, err);
 
@@ -226,9 +255,11 @@ CC_YIELDS static int order_boot(struct op_reboot_step *step, struct cc_err *err)
     step->next.is_synced &= cc_text_equal(choice.stored->synced_for, step->next.id);
     if (!step->next.is_synced && op_reboot_is_for_edit(&step->next))
         return fail(step, "NotSynced", NOT_FROZEN, err);
-    rc = op_undo_keep(pass, step->pod_name, step->vm_name, choice.stored, &kept, err);
+    /* The memory of a guest that is not synced may have writes that neither its disk nor the undo has. */
+    if (!step->next.is_synced || !op_reboot_has_undo(step))
+        rc = op_undo_keep(pass, step->pod_name, step->vm_name, choice.stored, &kept, err);
     if (rc != 0 || !kept)
-        return rc;
+        return await_copy(step, rc, err);
     step->next.snapshot = cc_arena_strdup(&pass->arena, choice.stored->id.digest);
     return advance(step, OP_REBOOT_BOOTING, "Booting", "a new pod boots the guest's disk", err);
 }
@@ -293,7 +324,7 @@ CC_YIELDS static int finish(struct op_reboot_step *step, const char *failure, st
     bool has_other_loss = known && !is_reported && keeps_loss(step);
 
     step->next.is_synced &= is_reported || !has_new_loss(step);
-    int rc = op_undo_renew(pass, step->pod_name, step->next.snapshot, &kept, err);
+    int rc = op_reboot_renew_undo(step, &kept, err);
 
     if (rc != 0)
         return rc;
@@ -321,16 +352,15 @@ static bool is_giving_up(const struct op_reboot_step *step) {
 /* The cause is stored before the pod is deleted, because only the pod shows it. */
 CC_YIELDS static int give_up(struct op_reboot_step *step, struct cc_err *err) {
     const char *message = cc_arena_printf(
-        &step->pass->arena, "the disk did not boot, so the guest resumes as it was: %s", find_failure(step));
+        &step->pass->arena, "the disk did not boot, so the guest resumes with its memory: %s", find_failure(step));
 
     return advance(step, OP_REBOOT_BOOTING, GIVING_UP, message, err);
 }
 
-/* A node writes to the pod before each attempt to boot, so deleting the pod only if it is unchanged interrupts no
- * boot. */
+/* A node writes to the pod before it keeps a booted guest, so deleting the pod only if it is unchanged loses none. */
 CC_YIELDS static int withdraw_pod(struct op_reboot_step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
-    bool is_at_rest = !*pod->node_name || op_pod_reports_hibernated(pod) ||
+    bool is_at_rest = !*pod->node_name || op_pod_reports_hibernated(pod) || op_reboot_boot_is_pending(pod) ||
                       (cc_pod_is_terminal(pod) && cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN);
     bool has_tag;
 
@@ -409,9 +439,8 @@ CC_YIELDS static int await_pod(struct op_reboot_step *step, struct cc_err *err) 
         return fail(step, "Interrupted", cc_text_or(interruption, "the guest's snapshot is gone, or was replaced"),
                     err);
     return fail(step, "NotBooted",
-                is_giving_up(step)
-                    ? step->next.message
-                    : "no new pod booted within 3 minutes (see the set's events), so the guest resumes as it was",
+                is_giving_up(step) ? step->next.message
+                                   : "no new pod booted within 3 minutes (see the set's events), so the guest resumes",
                 err);
 }
 
@@ -422,6 +451,7 @@ int op_step_reboot(struct op_pass *pass, bool *ret_ends, struct cc_err *err) {
 
     step.vm_name = op_pass_vm_name(pass, step.pod_name);
     if (rc == 0 && !op_pass_is_overtaken(pass)) {
+        op_reboot_drop_unfinished_undo(&step);
         if (!op_reboot_is_active(&step.next))
             rc = op_reboot_begin(&step, err);
         else if (step.next.stage != OP_REBOOT_BOOTING)

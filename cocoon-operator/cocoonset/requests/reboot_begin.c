@@ -1,8 +1,10 @@
 #include "cocoonset/requests/reboot_begin.h"
 
+#include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/pass/pod_writes.h"
+#include "meta/outdated_pod.h"
 #include "obs/log.h"
 #include "plan/edit.h"
 
@@ -62,7 +64,8 @@ CC_YIELDS static int accept(struct op_reboot_step *step, struct op_sizes wanted,
     if (agent || pass->set->suspend)
         cc_json_set_new(patch, "spec",
                         json_pack("{s:o*, s:o*}", "agent", agent, "suspend", pass->set->suspend ? json_false() : NULL));
-    struct op_reboot_obstacle why = {"Syncing", "the guest is to sync its files, and then boots from its disk"};
+    struct op_reboot_obstacle why = {"Syncing",
+                                     "the guest is to stop its command, sync its files and boot from its disk"};
     int rc = op_reboot_store(step, OP_REBOOT_SYNCING, why, patch, err);
 
     if (step->ends || (err->status != 403 && rc != CC_INVALID) || err->uid_mismatch)
@@ -117,6 +120,17 @@ CC_YIELDS static int apply_edit(struct op_reboot_step *step, bool boots, struct 
     return why.reason ? refuse(step, why, err) : accept(step, wanted, err);
 }
 
+/* A download can take any time, and its guest would only be rebooted afterwards. */
+CC_YIELDS static int mark_first_boot(struct op_reboot_step *step, bool is_edited, struct cc_err *err) {
+    const struct cc_pod *pod = step->main->pod;
+    bool is_outdated = is_edited && !cc_pod_may_hold_guest(pod);
+
+    if (is_outdated == cc_flag_is_set(&pod->base.meta.annotations, CC_KEY_OUTDATED))
+        return 0;
+    return op_pass_annotate_pod(step->pass, step->main, (struct cc_pair){CC_KEY_OUTDATED, is_outdated ? "true" : NULL},
+                                false, err);
+}
+
 CC_YIELDS static int begin_for_edit(struct op_reboot_step *step, struct cc_err *err) {
     struct op_pass *pass = step->pass;
     struct op_reboot_history *history = &step->next.history;
@@ -130,6 +144,8 @@ CC_YIELDS static int begin_for_edit(struct op_reboot_step *step, struct cc_err *
         main.hold = op_pass_hold(pass, step->pod_name);
         edit = op_edit_decide(&view, &main);
     }
+    if (step->main && edit.pod != OP_EDIT_REBUILD && mark_first_boot(step, edit.size == OP_SIZE_WAITS, err) != 0)
+        return err->code;
     if (edit.size == OP_SIZE_REBOOT || edit.size == OP_SIZE_NEW_POD)
         return op_reboot_find_hold(step) && edit.size == OP_SIZE_REBOOT
                    ? 0
@@ -164,11 +180,13 @@ CC_YIELDS static int report_undone(struct op_reboot_step *step, struct cc_err *e
 }
 
 int op_reboot_begin(struct op_reboot_step *step, struct cc_err *err) {
+    static const char *const orders[] = {CC_KEY_SYNC_REQUEST, CC_KEY_PREPARE_REQUEST};
     const char *request = op_pass_set_annotation(step->pass, CC_KEY_REBOOT_REQUEST);
     int rc = 0;
 
-    if (step->main && *cc_pod_annotation(step->main->pod, CC_KEY_SYNC_REQUEST))
-        rc = op_pass_annotate_pod(step->pass, step->main, (struct cc_pair){CC_KEY_SYNC_REQUEST, NULL}, false, err);
+    for (size_t i = 0; rc == 0 && step->main && i < CC_ARRAY_LENGTH(orders); i++)
+        if (*cc_pod_annotation(step->main->pod, orders[i]))
+            rc = op_pass_annotate_pod(step->pass, step->main, (struct cc_pair){orders[i], NULL}, false, err);
     if (rc == 0)
         rc = report_undone(step, err);
     if (rc == 0 && !step->ends)

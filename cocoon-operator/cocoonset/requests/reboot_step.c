@@ -85,7 +85,7 @@ CC_YIELDS static int write_record(struct op_reboot_step *step, json_t *take_patc
 int op_reboot_store(struct op_reboot_step *step, enum op_reboot_stage stage, struct op_reboot_obstacle why,
                     json_t *take_patch, struct cc_err *err) {
     struct op_pass *pass = step->pass;
-    bool is_stored;
+    bool is_stored, is_further_step = stage == OP_REBOOT_SYNCING && pass->reboot.stage == stage;
 
     step->next.stage = stage;
     step->next.generation = pass->generation;
@@ -100,13 +100,22 @@ int op_reboot_store(struct op_reboot_step *step, enum op_reboot_stage stage, str
     if (notes)
         notes->reboot_stalled = (struct cc_mono){0};
     step->ends = true;
-    announce(pass, &step->next);
+    if (!is_further_step)
+        announce(pass, &step->next);
     op_pass_recheck_after(pass, 0);
     return op_reboot_show(pass, err);
 }
 
 int op_reboot_store_history(struct op_reboot_step *step, struct cc_err *err) {
     return write_record(step, NULL, &(bool){false}, err);
+}
+
+int64_t op_reboot_stalled_ms(const struct op_reboot_step *step, bool is_stalled) {
+    struct op_set_notes *notes = op_notes_put(&step->pass->controller->notes, step->pass->set);
+
+    if (notes && is_stalled && notes->reboot_stalled.ns == 0)
+        notes->reboot_stalled = cc_now_mono();
+    return notes && notes->reboot_stalled.ns != 0 ? cc_mono_diff_ms(cc_now_mono(), notes->reboot_stalled) : 0;
 }
 
 void op_reboot_decline_sizes(struct op_reboot_step *step, struct op_reboot_obstacle why) {

@@ -29,6 +29,8 @@ CC_YIELDS CC_MUST_USE int op_reboot_store(struct op_reboot_step *step, enum op_r
                                           struct op_reboot_obstacle why, json_t *take_patch, struct cc_err *err);
 /* Stores step->next if only its history has changed. The reconcile continues. */
 CC_YIELDS CC_MUST_USE int op_reboot_store_history(struct op_reboot_step *step, struct cc_err *err);
+/* Returns the time since this process first passed is_stalled after the last op_reboot_store, or 0 if it has not. */
+int64_t op_reboot_stalled_ms(const struct op_reboot_step *step, bool is_stalled);
 /* Notes in step->next that the spec's sizes are not applied. */
 void op_reboot_decline_sizes(struct op_reboot_step *step, struct op_reboot_obstacle why);
 /* Returns why the guest must not run, apart from spec.suspend and idleness, or NULL. */

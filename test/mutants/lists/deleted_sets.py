@@ -38,7 +38,7 @@ MUTANTS = [
         "name": "reboots-displace-a-discarded-guest",
         "scenario": "many-reboots",
         "why": "every discarded snapshot counts as that of an earlier reboot",
-        "edits": [(EXPIRY, "number > 0 && k < snapshots->count", "k < snapshots->count")],
+        "edits": [(EXPIRY, "number > 0 && i < snapshots->count", "i < snapshots->count")],
     },
     {
         "name": "copy-goes-with-any-set",

@@ -100,7 +100,7 @@ MUTANTS = [
         "name": "quota-keeps-unread-packs",
         "scenario": "v3-deferred-quota",
         "why": "the tag of a discarded guest is damaged, and the node drops its only intact copy",
-        "edits": [(OP + "memory/keep.c", "reason == OP_KEEP_DISCARDED &&", "reason != OP_KEEP_DISCARDED &&")],
+        "edits": [(OP + "memory/keep.c", "->reason == OP_KEEP_DISCARDED &&", "->reason != OP_KEEP_DISCARDED &&")],
     },
     {
         "name": "gc-removes-an-unchecked-capture",

@@ -11,10 +11,40 @@ MUTANTS = [
     },
     {
         "name": "reboot-keeps-no-snapshot",
+        "scenario": "disk-boot-rescue",
+        "why": "the writes that only the memory of a hung guest had cannot be restored",
+        "edits": [(OP + "requests/reboot.c", "if (!step->next.is_synced || !op_reboot_has_undo(step))",
+                   "if (!op_reboot_has_undo(step))")],
+    },
+    {
+        "name": "reboot-stops-before-its-undo",
+        "scenario": "disk-boot-stops",
+        "why": "the undo lacks the memory of the guest's command",
+        "edits": [(OP + "requests/reboot.c", "if (rc != 0 || is_undo_pending)", "if (rc != 0 || step->ends)")],
+    },
+    {
+        "name": "reboot-kills-the-command",
         "scenario": "disk-boot",
-        "why": "the memory from before a reboot cannot be restored",
-        "edits": [(OP + "requests/reboot.c", "rc = op_undo_keep(pass, step->pod_name, step->vm_name, choice.stored, &kept, err);",
-                   'kept = "";')],
+        "why": "what a program writes at its stop signal is lost",
+        "edits": [(VK + "ops/reboot.c", "bool has_stopped = vk_command_stop(op);", "bool has_stopped = true;")],
+    },
+    {
+        "name": "reboot-downloads-while-stopped",
+        "scenario": "disk-boot-slow-mount",
+        "why": "an edit of the mounts stops the guest for the whole download",
+        "edits": [(OP + "requests/reboot_images.c", "ret->are_pending = true;", "return 0;")],
+    },
+    {
+        "name": "reboot-ignores-a-late-revert",
+        "scenario": "disk-boot-reverted-boot",
+        "why": "a guest loses its memory to an edit that its user has reverted",
+        "edits": [(OP + "requests/reboot.c", " || op_reboot_boot_is_pending(pod) ||", " ||")],
+    },
+    {
+        "name": "edit-waits-for-the-first-download",
+        "scenario": "disk-boot-unneeded",
+        "why": "an edit of the size waits for as long as an image's registry likes",
+        "edits": [(VK + "ops/image_wait.c", " || is_outdated(wait->op) ||", " ||")],
     },
     {
         "name": "reboot-refused-edit-rebuilds",

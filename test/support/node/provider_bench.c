@@ -211,6 +211,7 @@ int provider_bench_start(struct provider_bench *bench, struct cc_err *err) {
                                          .check_delay_ms = VK_CHECK_DELAY_MS,
                                          .cached_snapshots_max = bench->options.cached_snapshots_max,
                                          .late_write_ms = CC_LATE_WRITE_MS,
+                                         .allows_lossy_hibernates = true, /* most tests' hosts lack `vm hibernate` */
                                          .root_directory = cc_text_or(bench->options.disk, bench->spool),
                                          .snapshot_directory = bench->options.disk,
                                          .disk_space = bench->options.disk_space,

@@ -106,6 +106,58 @@ static void hibernate_slowly(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_calls(bench->host, "vm hibernate"), slow_save->saves);
 }
 
+/* --- the stop of the command -------------------------------------------------------------------------------------- */
+
+static const struct stop {
+    int64_t takes_ms;
+    bool follows_cancel; /* of an earlier reboot, which has frozen the guest */
+    const char *result;
+} stops[] = {{0, false, "r1 true"}, {10000, false, "r1 true"}, {0, true, "r1 true"}, {3600000, false, "r1 false"}};
+static const struct stop *stop;
+static struct cc_mono signalled;
+static bool is_running, ran_at_sync;
+
+static int run_program(void *host CC_UNUSED, const char *vm_name CC_UNUSED, const char *const *argv, size_t argc,
+                       struct cc_buf *output CC_UNUSED) {
+    ran_at_sync |= is_running && cc_text_equal(argv[argc - 1], "sync");
+    if (argc < 2 || !cc_text_equal(argv[1], "ensure"))
+        return 0;
+    if (!cc_text_equal(argv[argc - 1], "none")) {
+        is_running = true;
+        return VK_COMMAND_RUNNING;
+    }
+    signalled = signalled.ns != 0 ? signalled : cc_now_mono();
+    is_running = cc_mono_diff_ms(cc_now_mono(), signalled) < stop->takes_ms;
+    return is_running ? VK_COMMAND_STARTING : VK_COMMAND_RUNNING;
+}
+
+static void stop_and_cancel(struct provider_bench *bench) {
+    signalled = (struct cc_mono){};
+    ran_at_sync = false;
+    make_and_request_sync(bench, true, run_program);
+    ck_assert(is_running);
+    if (stop->follows_cancel)
+        ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_SYNC_RESULT "=r0 true", NULL), 0);
+    struct cc_mono began = cc_now_mono();
+
+    fake_host_fail_always(bench->host, "vm hibernate", (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep(120000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_SYNC_RESULT), stop->result);
+    ck_assert(signalled.ns != 0 && ran_at_sync == cc_text_equal(stop->result, "r1 false"));
+    ck_assert((cc_mono_diff_ms(signalled, began) >= VK_FREEZE_MS) == stop->follows_cancel);
+    is_running = false;
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), 0);
+    provider_bench_sleep(5000);
+    ck_assert(is_running);
+}
+
+START_TEST(command__ends_before_the_sync_and_returns_after_a_cancel) {
+    stop = &stops[_i];
+    provider_bench_run(&(struct provider_bench_options){0}, stop_and_cancel);
+}
+END_TEST
+
 START_TEST(slow_save__keeps_the_freeze_or_is_repeated) {
     slow_save = &slow_saves[_i];
     provider_bench_run(&(struct provider_bench_options){0}, hibernate_slowly);
@@ -124,5 +176,6 @@ int main(void) {
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, sync__precedes_the_save_and_is_reported, 0, CC_ARRAY_LENGTH(guests));
     tcase_add_loop_test(tcase, slow_save__keeps_the_freeze_or_is_repeated, 0, CC_ARRAY_LENGTH(slow_saves));
+    tcase_add_loop_test(tcase, command__ends_before_the_sync_and_returns_after_a_cancel, 0, CC_ARRAY_LENGTH(stops));
     return cc_test_main("provider reboot", tcase);
 }

@@ -199,6 +199,18 @@ static void older_cli_saves_and_says_so(struct provider_bench *bench) {
     resume_without_loss(bench);
 }
 
+/* The runtime has the verb, and refuses it for this VM, as the CLI does under Firecracker. */
+static void vm_that_cannot_stop_keeps_running(struct provider_bench *bench) {
+    bench->provider->options.allows_lossy_hibernates = false;
+    make_with(bench, RUN_POD, false);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", HIBERNATE, NULL), 0);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot save"), 0);
+    ck_assert(provider_bench_has_event(bench, "Warning HibernateSnapshotFailed"));
+    ck_assert_ptr_nonnull(strstr(bench->events.data, "set node.hibernateMethod=save"));
+    work(bench, 3000);
+    ck_assert(is_running(bench, N));
+}
+
 /* --- the queue ---------------------------------------------------------------------------------------------------- */
 
 static const char *nth(const char *prefix, int i) {
@@ -635,6 +647,7 @@ BENCH_TEST(stopping_daemon_restores_the_guest)
 BENCH_TEST(windows_is_restored_before_its_nic_returns)
 BENCH_TEST(unrestorable_vm_resumes_in_a_clone)
 BENCH_TEST(older_cli_saves_and_says_so)
+BENCH_TEST(vm_that_cannot_stop_keeps_running)
 BENCH_TEST(queued_guests_run_and_report_progress)
 BENCH_TEST(stuck_queue_reports_no_progress)
 BENCH_TEST(queued_hibernate_is_cancelled_at_once)
@@ -699,6 +712,7 @@ int main(void) {
     tcase_add_test(tcase, saves__windows_is_restored_before_its_nic_returns);
     tcase_add_test(tcase, saves__unrestorable_vm_resumes_in_a_clone);
     tcase_add_test(tcase, saves__older_cli_saves_and_says_so);
+    tcase_add_test(tcase, saves__vm_that_cannot_stop_keeps_running);
     tcase_add_test(tcase, saves__queued_guests_run_and_report_progress);
     tcase_add_test(tcase, saves__stuck_queue_reports_no_progress);
     tcase_add_test(tcase, saves__queued_hibernate_is_cancelled_at_once);

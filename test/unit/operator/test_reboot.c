@@ -822,13 +822,94 @@ START_TEST(mounts__that_are_not_applied_leave_the_guest_running) {
 }
 END_TEST
 
-OP_SUITE_MAIN("reboot", mounts__change_in_a_reboot_or_not_at_all, mounts__that_are_not_applied_leave_the_guest_running,
-              request__is_refused_before_the_guest_is_touched, node__that_does_not_sync_loses_nothing,
-              guest__that_is_paused_for_memory_keeps_its_writes, edit__waits_for_a_node_that_is_starting,
-              reboot__is_complete_only_when_the_guest_has_booted, reboot__hides_no_other_loss,
-              reboot__is_synced_only_if_its_snapshot_says_so, request__is_refused_while_no_host_takes_pods,
-              old_guest__does_not_wait_for_a_disk_that_cannot_grow, edit__is_not_applied_if_the_last_sync_fails,
-              edit__that_is_reverted_during_the_save_keeps_the_memory, edit__that_leaves_the_size_keeps_the_memory,
-              edit__that_is_refused_leaves_the_variables_as_they_are, edit__that_was_refused_never_rebuilds_later,
-              request__names_the_resource_that_the_host_lacks,
+static void begin_with_undo(struct op_test *t, int refusal) {
+    begin(t, SPEC, true);
+    t->controller->options.discard_retention_s = 3600;
+    if (refusal != 0)
+        fake_kube_fail(t->api, &(struct fake_kube_fault){.kind = FAKE_KUBE_STATUS,
+                                                         .method = "POST",
+                                                         .path = "/cocoonsnapshots",
+                                                         .count = -1,
+                                                         .status = refusal,
+                                                         .reason = "Refused",
+                                                         .message = "no snapshots"});
+    request(t, REQUEST(",'memory':'2Gi'"));
+}
+
+static void wait_and_reconcile(struct op_test *t, int64_t ms) {
+    ck_assert_int_eq(cc_sleep_ms(ms, NULL), 0);
+    reconcile(t);
+}
+
+/* No snapshot controller runs here, so neither the undo nor the copy of the save becomes ready. With the status 500,
+ * they cannot even be created. */
+static void nothing_can_be_kept(void *arg) {
+    int status = *(const int *)arg;
+    struct op_test t;
+
+    begin_with_undo(&t, status);
+    wait_and_reconcile(&t, 50000);
+    expect_status(&t, "Rebooting", "SavingUndo");
+    ck_assert(!op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    wait_and_reconcile(&t, status ? 10000 : 1150000);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/cocoonsnapshots/"), status ? 0 : 1);
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    save(&t, CC_ANNOTATION_SYNCED_FOR, "r1");
+    wait_and_reconcile(&t, 170000);
+    expect_status(&t, "Rebooting", "Keeping");
+    wait_and_reconcile(&t, status ? 10000 : 730000);
+    expect_status(&t, "Failed", "NotKept");
+    expect_resume_with_old_size(&t);
+    end(&t);
+}
+
+static void undo_is_refused(void *status) {
+    struct op_test t;
+
+    begin_with_undo(&t, *(const int *)status);
+    reconcile(&t);
+    ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    end(&t);
+}
+
+START_TEST(undo__holds_a_reboot_only_for_a_limited_time) {
+    cc_test_run_virtual(nothing_can_be_kept, &(int){0});
+    cc_test_run_virtual(nothing_can_be_kept, &(int){500});
+    cc_test_run_virtual(undo_is_refused, &(int){400});
+    cc_test_run_virtual(undo_is_refused, &(int){403});
+    cc_test_run_virtual(undo_is_refused, &(int){422});
+}
+END_TEST
+
+/* A node of 0.8.0 keeps whatever it boots after it has written `booted-from`. */
+static void boot_is_reverted(void *arg) {
+    bool has_booted_from = *(const bool *)arg;
+    struct op_test t;
+
+    begin_stopping_for_edit(&t);
+    save(&t, CC_ANNOTATION_SYNCED_FOR, "edit-2");
+    start_new_pod(&t, has_booted_from, P_STATE_CREATING);
+    op_edit_spec(&t, 3, SPEC);
+    reconcile(&t);
+    ck_assert_uint_eq(fake_kube_requests(t.api, "DELETE", "/pods/"), has_booted_from ? 1 : 2);
+    end(&t);
+}
+
+START_TEST(edit__that_is_reverted_withdraws_a_pod_that_has_not_booted) {
+    cc_test_run_virtual(boot_is_reverted, &(bool){false});
+    cc_test_run_virtual(boot_is_reverted, &(bool){true});
+}
+END_TEST
+
+OP_SUITE_MAIN("reboot", undo__holds_a_reboot_only_for_a_limited_time,
+              edit__that_is_reverted_withdraws_a_pod_that_has_not_booted, mounts__change_in_a_reboot_or_not_at_all,
+              mounts__that_are_not_applied_leave_the_guest_running, request__is_refused_before_the_guest_is_touched,
+              node__that_does_not_sync_loses_nothing, guest__that_is_paused_for_memory_keeps_its_writes,
+              edit__waits_for_a_node_that_is_starting, reboot__is_complete_only_when_the_guest_has_booted,
+              reboot__hides_no_other_loss, reboot__is_synced_only_if_its_snapshot_says_so,
+              request__is_refused_while_no_host_takes_pods, old_guest__does_not_wait_for_a_disk_that_cannot_grow,
+              edit__is_not_applied_if_the_last_sync_fails, edit__that_is_reverted_during_the_save_keeps_the_memory,
+              edit__that_leaves_the_size_keeps_the_memory, edit__that_is_refused_leaves_the_variables_as_they_are,
+              edit__that_was_refused_never_rebuilds_later, request__names_the_resource_that_the_host_lacks,
               request__keeps_the_cpu_request_of_a_guest_that_shares_cores)

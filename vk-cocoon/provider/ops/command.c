@@ -13,6 +13,7 @@
 #define AT_ONCE_MS 1
 #define CALL_MS 10000
 #define RECHECK_FIRST_MS 500
+#define STOP_PAUSE_MS 200
 #define OUTPUT_BYTES 4096
 #define MESSAGE_BYTES 512
 #define UNANSWERED_MAX 3 /* checks in a row, until the last result no longer counts */
@@ -113,6 +114,20 @@ CC_YIELDS static struct result ensure(struct vk_op *op, struct vk_command_reques
 CC_YIELDS static struct result stop(struct vk_op *op, struct vk_command_request request, struct cc_env_report report) {
     request.command = (struct cc_command){.working_dir = request.command.working_dir};
     return ensure(op, request, report);
+}
+
+bool vk_command_stop(struct vk_op *op) {
+    const struct vk_command_request none = {.command.working_dir = "/", .claim = ""};
+    CC_DEADLINE_MS(VK_COMMAND_STOP_MS);
+
+    if (vk_command_subject(op->entry) == 0)
+        return true;
+    vk_program_forget(op->entry);
+    vk_refresh(op->entry);
+    while (ensure(op, none, (struct cc_env_report){}).problem)
+        if (cc_sleep_ms(STOP_PAUSE_MS, NULL) != 0)
+            return false;
+    return true;
 }
 
 CC_YIELDS static struct result check(struct vk_op *op) {

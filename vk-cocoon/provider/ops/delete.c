@@ -145,7 +145,7 @@ static int save_and_push(struct vk_op *op, struct targets targets, bool is_saved
     if (rc == 0)
         rc = find_targets(op, &targets, &pushes, err);
     if (rc == 0 && pushes && !is_saved) {
-        rc = vk_save_take(op, err) == 0 ? 0 : cc_err_wrap(err, "snapshot vm %s before delete", op->spec.vm_name);
+        rc = vk_save_take(op, true, err) == 0 ? 0 : cc_err_wrap(err, "snapshot vm %s before delete", op->spec.vm_name);
         may_be_stopped = entry->state.vm != VK_VM_UP;
     }
     if (rc == 0 && targets.latest)

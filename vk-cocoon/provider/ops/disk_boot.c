@@ -8,6 +8,7 @@
 #include "provider/host/vms.h"
 #include "provider/ops/ready_agent.h"
 #include "provider/ops/reboot_calls.h"
+#include "provider/ops/reboot_report.h"
 #include "provider/state/guest_facts.h"
 #include "provider/state/pods.h"
 #include "runtime/guest_calls.h"
@@ -82,6 +83,15 @@ CC_YIELDS static int abandon(struct vk_op *op, const struct vk_vm *vm, enum cc_p
     return vk_op_fail_for(op, reason, cc_err_set(err, CC_UNAVAILABLE, "boot the disk of vm %s: %s", vm->name, cause));
 }
 
+/* After this write the operator no longer cancels the boot. */
+CC_YIELDS static int commit(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
+    bool is_terminating = false;
+
+    if (vk_reboot_report(op, &(struct cc_pair){CC_KEY_BOOT_PENDING, NULL}, 1, &is_terminating, err) != 0)
+        return err->code;
+    return is_terminating ? abandon(op, vm, CC_POD_REASON_NONE, "its pod is being deleted", err) : 0;
+}
+
 int vk_disk_boot_await(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
     int64_t seconds = limit_seconds(op, vm), spare = vk_space_spare(op->provider);
     struct cc_mono end = cc_mono_add_ms(cc_now_mono(), seconds * 1000);
@@ -106,5 +116,5 @@ int vk_disk_boot_await(struct vk_op *op, const struct vk_vm *vm, struct cc_err *
         if (cause)
             return abandon(op, vm, CC_POD_REASON_NOT_BOOTED, cause, err);
     }
-    return 0;
+    return commit(op, vm, err);
 }

@@ -232,13 +232,18 @@ static int push_and_remove(struct vk_op *op, struct cc_err *err) {
 }
 
 /* Without that verb the guest runs on after its snapshot, and what it does during the push is lost. */
+static int refuse_lossy_save(const struct vk_op *op, struct cc_err *err) {
+    return cc_err_wrap(err, "vm %s keeps running; to accept the loss of its last writes, set node.hibernateMethod=save",
+                       op->spec.vm_name);
+}
+
+/* A runtime that has the verb may still refuse it for one VM, as under Firecracker. */
 static int check_runtime_can_stop(const struct vk_op *op, struct cc_err *err) {
     const struct vk_provider_options *options = &op->provider->options;
 
     if (options->allows_lossy_hibernates || vk_runtime_require(&options->runtime, VK_FEATURE_HIBERNATE, err) == 0)
         return 0;
-    return cc_err_wrap(err, "vm %s keeps running; to accept the loss of its last writes, set node.hibernateMethod=save",
-                       op->spec.vm_name);
+    return refuse_lossy_save(op, err);
 }
 
 static int drop_nic_and_save(struct vk_op *op, struct cc_err *err) {
@@ -250,13 +255,15 @@ static int drop_nic_and_save(struct vk_op *op, struct cc_err *err) {
     if (op->type->drop_nic && op->type->drop_nic(op->entry, err) != 0)
         return vk_op_fail(op, "HibernateNetResizeFailed", err->code);
     op->is_nic_dropped = op->type->drop_nic != NULL;
-    int rc = vk_save_take(op, err);
+    int rc = vk_save_take(op, op->provider->options.allows_lossy_hibernates, err);
 
     count(op, "snapshot", rc == 0);
     if (rc == 0)
         return 0;
     try_roll_back(op);
-    return vk_op_fail(op, "HibernateSnapshotFailed", cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name));
+    return vk_op_fail(op, "HibernateSnapshotFailed",
+                      rc == CC_UNSUPPORTED ? refuse_lossy_save(op, err)
+                                           : cc_err_wrap(err, "snapshot vm %s", op->spec.vm_name));
 }
 
 /* A push that is bound to fail is no reason to stop the guest. The biggest entry that is spooled is the guest's memory.

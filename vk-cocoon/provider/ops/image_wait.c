@@ -1,6 +1,7 @@
 #include "provider/ops/image_wait.h"
 
 #include "base/text.h"
+#include "meta/outdated_pod.h"
 #include "provider/ops/source_access.h"
 #include "provider/publish/refresh.h"
 #include "runtime/image_name.h"
@@ -35,6 +36,10 @@ static void report_progress(struct vk_image_wait *wait) {
         report(wait, cc_arena_printf(&arena, "image %s: %s", name, stage));
 }
 
+static bool is_outdated(const struct vk_op *op) {
+    return cc_flag_is_set(&vk_entry_newest(op->entry, op->pod)->base.meta.annotations, CC_KEY_OUTDATED);
+}
+
 static void check_later(struct vk_image_wait *wait) {
     struct cc_loop *loop = wait->op->provider->loop;
 
@@ -50,7 +55,7 @@ static void check(struct cc_timer *timer) {
     if (provider->on_long_wait)
         provider->on_long_wait(provider->long_wait_ctx, entry->key);
     vk_interrupts_allow(entry, VK_INTERRUPT_PULL);
-    if (provider->is_quiet || entry->has_left ||
+    if (provider->is_quiet || entry->has_left || is_outdated(wait->op) ||
         cc_object_is_deleting(&vk_entry_newest(entry, wait->op->pod)->base.meta))
         vk_inbox_interrupt(entry, VK_INTERRUPT_PULL);
     report_progress(wait);
@@ -103,6 +108,9 @@ int vk_image_wait_end(struct vk_image_wait *wait, int rc, struct cc_err *err) {
         report(wait, "starting the VM");
     if (wait->is_long)
         vk_interrupts_end(op->entry);
+    if (rc == CC_CANCELED && !cc_fiber_is_canceled() && is_outdated(op))
+        return cc_err_set(err, CC_UNAVAILABLE,
+                          "the size was edited during the wait for the image, so a new pod follows");
     return rc;
 }
 

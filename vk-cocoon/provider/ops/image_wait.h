@@ -1,6 +1,6 @@
 /* The wait of a pod's worker for an image, whose registry can be as slow as it likes. Once the wait is long, the
- * worker's caller no longer holds up other pods, and the pod's deletion or a stop of the daemon interrupts it.
- * The pod's lifecycle message shows how far the image has come. */
+ * worker's caller no longer holds up other pods, and the pod's deletion, CC_KEY_OUTDATED or a stop of the daemon
+ * interrupts it. The pod's lifecycle message shows how far the image has come. */
 #ifndef VK_PROVIDER_OPS_IMAGE_WAIT_H
 #define VK_PROVIDER_OPS_IMAGE_WAIT_H
 

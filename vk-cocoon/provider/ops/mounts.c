@@ -59,21 +59,22 @@ static const char *data_of(const struct cc_mount *mounts, size_t count, const ch
     return NULL;
 }
 
-CC_YIELDS static int prepare(struct vk_image_wait *wait, struct cc_mount *mount, struct cc_err *err) {
-    struct vk_op *op = wait->op;
+CC_YIELDS static int prepare(struct vk_op *op, struct vk_image_wait *wait, struct cc_mount *mount, struct cc_err *err) {
     const struct vk_image_preparer *preparer = vk_snapshots_preparer(op->provider->options.snapshots);
 
     if (vk_source_check_image(op, mount->image, err) != 0)
         return err->code;
-    vk_image_wait_next(wait, mount->image);
+    if (wait)
+        vk_image_wait_next(wait, mount->image);
     return preparer->resolve_data(preparer->ctx, op->entry->namespace, mount->image, op->spec.force_pull, &op->arena,
                                   &mount->prepared, err);
 }
 
 /* Sets each mount's data image. What the annotation says about those is ignored, since a name is no proof of a right.
- * kept: the mounts that the guest has had so far, whose references are not resolved again. */
-CC_YIELDS static int prepare_all(struct vk_image_wait *wait, const char *root, const struct cc_mounts *kept,
-                                 struct cc_mounts *mounts, struct cc_err *err) {
+ * kept: the mounts that the guest has had so far, whose references are not resolved again. wait: NULL outside the
+ * worker. */
+CC_YIELDS static int prepare_all(struct vk_op *op, struct vk_image_wait *wait, const char *root,
+                                 const struct cc_mounts *kept, struct cc_mounts *mounts, struct cc_err *err) {
     if (mounts->count > 0 && !vk_image_is_plain(root))
         return cc_err_set(err, CC_UNSUPPORTED,
                           "an image with its own kernel cannot have mounts; use an image without a kernel");
@@ -82,7 +83,7 @@ CC_YIELDS static int prepare_all(struct vk_image_wait *wait, const char *root, c
         const char *known = data_of(kept->items, kept->count, mount->image);
 
         mount->prepared = known ? known : data_of(mounts->items, i, mount->image);
-        if (!mount->prepared && prepare(wait, mount, err) != 0)
+        if (!mount->prepared && prepare(op, wait, mount, err) != 0)
             return cc_err_wrap(err, "mount image %.100s at %.60s", mount->image, mount->mount_path);
     }
     return 0;
@@ -92,7 +93,7 @@ int vk_mounts_for_run(struct vk_image_wait *wait, const char *root, const char *
     struct cc_mounts mounts;
 
     if (read_annotation(wait->op, CC_KEY_MOUNTS, &mounts, err) != 0 ||
-        prepare_all(wait, root, &(struct cc_mounts){0}, &mounts, err) != 0)
+        prepare_all(wait->op, wait, root, &(struct cc_mounts){0}, &mounts, err) != 0)
         return err->code;
     *ret = cc_mounts_encode(&mounts, &wait->op->arena);
     return 0;
@@ -106,10 +107,20 @@ CC_YIELDS static int apply_edit(struct vk_image_wait *wait, const struct vk_snap
     if (read_annotation(op, CC_KEY_BOOT_MOUNTS, &mounts, err) != 0 ||
         vk_mounts_require(&op->provider->options.runtime, err) != 0 ||
         vk_mounts_decode(record->mounts, &op->arena, &kept, err) != 0 ||
-        prepare_all(wait, record->image, &kept, &mounts, err) != 0)
+        prepare_all(op, wait, record->image, &kept, &mounts, err) != 0)
         return err->code;
     *ret = cc_text_or(cc_mounts_encode(&mounts, &op->arena), "[]");
     return 0;
+}
+
+int vk_mounts_prepare_edit(struct vk_op *op, const struct vk_vm *vm, const char *list, struct cc_err *err) {
+    struct cc_mounts mounts, kept;
+
+    if (cc_mounts_parse(list, &op->arena, &mounts, err) != 0 ||
+        vk_mounts_require(&op->provider->options.runtime, err) != 0 ||
+        vk_mounts_decode(vm->mounts, &op->arena, &kept, err) != 0)
+        return err->code;
+    return prepare_all(op, NULL, vm->image, &kept, &mounts, err);
 }
 
 /* The guest is stopped meanwhile, so it resumes at once after a failure that a retry would repeat. */

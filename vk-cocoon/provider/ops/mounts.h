@@ -20,5 +20,9 @@ CC_YIELDS CC_MUST_USE int vk_mounts_for_run(struct vk_image_wait *wait, const ch
  * and its pod has CC_KEY_BOOT_MOUNTS. If such an edit cannot be applied, the pod's reason is NotBooted. */
 CC_YIELDS CC_MUST_USE int vk_mounts_for_clone(struct vk_image_wait *wait, const struct vk_snapshot_record *record,
                                               bool boots, const char **ret, struct cc_err *err);
+/* Prepares the images that such an edit to that list would need, while the VM still runs. The caller holds a reference
+ * to the VM, and need not be the pod's worker. */
+CC_YIELDS CC_MUST_USE int vk_mounts_prepare_edit(struct vk_op *op, const struct vk_vm *vm, const char *list,
+                                                 struct cc_err *err);
 
 #endif

@@ -1,18 +1,18 @@
-/* The sync precedes the wait for a push slot, so that it delays no other guest. */
+/* The stop and the sync precede the wait for a push slot, so that they delay no other guest. */
 #include "provider/ops/reboot.h"
 
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/json.h"
+#include "base/alloc.h"
 #include "base/text.h"
-#include "kube/patch.h"
 #include "meta/guest_size.h"
 #include "meta/reboot.h"
 #include "meta/synced.h"
 #include "provider/host/vms.h"
+#include "provider/ops/command.h"
 #include "provider/ops/reboot_calls.h"
-#include "provider/publish/patch.h"
+#include "provider/ops/reboot_report.h"
 #include "provider/state/transition.h"
 #include "runtime/guest_calls.h"
 #include "runtime/resources.h"
@@ -21,22 +21,6 @@
 #define SYNC_ATTEMPTS 3
 
 static_assert(VK_SYNC_AGAIN_MS + VK_FREEZE_PERIOD_MS < VK_FREEZE_MS, "the first extension must begin in time");
-
-CC_YIELDS static int write_patch(struct vk_entry *entry, const void *patch, struct cc_err *err) {
-    return vk_patch_pod(entry, NULL, patch, NULL, err);
-}
-
-CC_YIELDS static int report(struct vk_op *op, const char *key, const char *value, struct cc_err *err) {
-    json_t *patch cc_cleanup(cc_json_decref_p) = cc_patch_annotations(op->pod->base.meta.uid);
-
-    cc_patch_annotation(patch, key, value);
-    int rc = vk_publish(op->entry, key, VK_WRITE_ATTEMPTS, write_patch, patch);
-
-    return rc == 0
-               ? 0
-               : cc_err_set(err, rc == CC_CANCELED ? CC_CANCELED : CC_UNAVAILABLE,
-                            "write %s to pod %s: the API server did not accept it; it is retried", key, op->entry->key);
-}
 
 /* --- the sync ----------------------------------------------------------------------------------------------------- */
 
@@ -86,7 +70,23 @@ static bool has_result(const struct vk_op *op, const char *prefix) {
 CC_YIELDS static int report_sync(struct vk_op *op, const char *prefix, const char *word, struct cc_err *err) {
     if (cc_fiber_is_canceled())
         return cc_err_set(err, CC_CANCELED, "the sync of vm %s was cancelled", op->spec.vm_name);
-    return report(op, CC_KEY_SYNC_RESULT, cc_arena_printf(&op->arena, "%s%s", prefix, word), err);
+    const struct cc_pair result = {CC_KEY_SYNC_RESULT, cc_arena_printf(&op->arena, "%s%s", prefix, word)};
+
+    return vk_reboot_report(op, &result, 1, NULL, err);
+}
+
+/* The command writes as it ends, and a sync freezes the file system, so the stop comes first. A command that may still
+ * run has not written its last data. The freeze of a reboot that has just been cancelled would hold those writes until
+ * the command is killed, so it is waited out. */
+CC_YIELDS static const char *stop_and_sync(struct vk_op *op) {
+    bool may_be_frozen = is_plain(op->entry->vm) && *cc_pod_annotation(op->pod, CC_KEY_SYNC_RESULT);
+
+    if ((may_be_frozen && cc_sleep_ms(VK_FREEZE_MS, NULL) != 0) || !prefix_of_result(op))
+        return CC_SYNC_FAILED;
+    bool has_stopped = vk_command_stop(op);
+    const char *word = sync_files(op, op->entry->vm, VK_SYNC_MS);
+
+    return has_stopped ? word : CC_SYNC_FAILED;
 }
 
 /* A result that is on the pod also holds for later attempts of the hibernate, which each call vk_reboot_sync_again. */
@@ -95,7 +95,7 @@ int vk_reboot_sync(struct vk_op *op, struct cc_err *err) {
 
     if (!prefix || has_result(op, prefix) || op->event == VK_ON_DELETE || op->event == VK_ON_SHUTDOWN)
         return 0;
-    return report_sync(op, prefix, responds(op) ? sync_files(op, op->entry->vm, VK_SYNC_MS) : CC_SYNC_FAILED, err);
+    return report_sync(op, prefix, responds(op) ? stop_and_sync(op) : CC_SYNC_FAILED, err);
 }
 
 /* An evicted pod may be gone, and a shutdown has no time to wait for the API server. The manifest of such a save still
@@ -160,5 +160,8 @@ int vk_reboot_prepare(struct vk_op *op, const struct vk_snapshot_record *source,
     options->memory_bytes = memory_of(op, source);
     /* A fork, or a guest whose spec was edited while it was hibernated, may have a larger disk than its pod says. */
     options->storage_bytes = storage_bytes > source->storage_bytes ? storage_bytes : 0;
-    return report(op, CC_KEY_BOOTED_FROM, cc_pod_annotation(op->pod, CC_KEY_BOOT_FROM), err);
+    const struct cc_pair notice[] = {{CC_KEY_BOOTED_FROM, cc_pod_annotation(op->pod, CC_KEY_BOOT_FROM)},
+                                     {CC_KEY_BOOT_PENDING, "true"}};
+
+    return vk_reboot_report(op, notice, CC_ARRAY_LENGTH(notice), NULL, err);
 }

@@ -1,4 +1,5 @@
-/* The node's two parts of a reboot (meta/reboot.h): the guest's sync before its save, and the boot of that snapshot. */
+/* The node's two parts of a reboot (meta/reboot.h): the stop and the sync before the save, and the boot of that
+ * snapshot. */
 #ifndef VK_PROVIDER_OPS_REBOOT_H
 #define VK_PROVIDER_OPS_REBOOT_H
 
@@ -9,8 +10,9 @@
 #define VK_SYNC_AGAIN_MS 20000
 #define VK_SYNCED_SAVE_ATTEMPTS 3
 
-/* If the pod asks for it, has the guest write its files to its disk, and writes the result to the pod. The guest may be
- * hostile or hung, so only a failure of that write is an error, and the caller must not hold a push slot yet. */
+/* If the pod asks for it, has the guest stop its command and write its files to its disk, and writes the result to the
+ * pod. The guest may be hostile or hung, so only a failure of that write is an error, and the caller must not hold a
+ * push slot yet. */
 CC_YIELDS CC_MUST_USE int vk_reboot_sync(struct vk_op *op, struct cc_err *err);
 /* Syncs again right before the save, to cover what the guest has written since vk_reboot_sync, and keeps a guest that
  * has frozen so. The caller calls vk_freeze_end. If the sync fails, the result is that of vk_reboot_report_unsynced. */

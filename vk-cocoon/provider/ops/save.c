@@ -26,7 +26,7 @@ static char *describe(const struct vk_op *op, enum vk_save kind, const struct vk
     return cc_xasprintf("%s%s", text, vk_environment_mark(op->entry));
 }
 
-static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err) {
+static int capture(struct vk_op *op, const struct vk_vm *vm, bool may_run_on, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
     char *final cc_cleanup(cc_free_p) = describe(op, VK_SAVE_FINAL, vm);
     char *live cc_cleanup(cc_free_p) = describe(op, VK_SAVE_LIVE, vm);
@@ -39,8 +39,7 @@ static int capture(struct vk_op *op, const struct vk_vm *vm, struct cc_err *err)
     if (rc != CC_UNSUPPORTED)
         return rc;
     vk_entry_set_vm_state(op->entry, VK_VM_UP);
-    /* After the reboot such a snapshot would not be known to be the guest's last state. */
-    if (op->event == VK_ON_SHUTDOWN)
+    if (!may_run_on)
         return rc;
     rc = runtime->ops->snapshot_save(runtime->ctx, op->spec.vm_name, vm->id, live, err);
     /* Event SavedWhileRunning (Normal, Pod): The VM was saved without `vm hibernate`, so it runs until it is
@@ -69,7 +68,7 @@ static enum vk_space_save kind_of_save(const struct vk_op *op) {
  * would let that old copy be pushed and the VM be removed, so the snapshot's id must have changed.
  *
  * *ret_has_thawed: the guest was frozen for a reboot, and no longer when it stopped. */
-static int take(struct vk_op *op, struct vk_freeze *freeze, bool *ret_has_thawed, struct cc_err *err) {
+static int take(struct vk_op *op, bool may_run_on, struct vk_freeze *freeze, bool *ret_has_thawed, struct cc_err *err) {
     const char *name = op->spec.vm_name;
     struct vk_snapshot_record *before cc_cleanup(vk_snapshot_record_free_p) = NULL;
     struct vk_snapshot_record *after cc_cleanup(vk_snapshot_record_free_p) = NULL;
@@ -88,7 +87,7 @@ static int take(struct vk_op *op, struct vk_freeze *freeze, bool *ret_has_thawed
     struct cc_mono began = cc_now_mono();
 
     if (rc == 0)
-        rc = capture(op, guest.vm, err);
+        rc = capture(op, guest.vm, may_run_on, err);
     vk_freeze_end(freeze);
     vk_space_note_saved(&op->space);
     /* A save that reports an error may have stopped the guest all the same. */
@@ -109,11 +108,11 @@ static int take(struct vk_op *op, struct vk_freeze *freeze, bool *ret_has_thawed
 
 /* A guest that has thawed may have completed writes that only its saved memory has, and a reboot would lose them. So it
  * resumes and is saved again, unless it has to leave its host. */
-static int take_synced(struct vk_op *op, struct cc_err *err) {
+static int take_synced(struct vk_op *op, bool may_run_on, struct cc_err *err) {
     for (int attempt = 1;; attempt++) {
         struct vk_freeze freeze = {0};
         bool has_thawed = false;
-        int rc = take(op, &freeze, &has_thawed, err);
+        int rc = take(op, may_run_on, &freeze, &has_thawed, err);
 
         if (rc != 0 || !has_thawed)
             return rc;
@@ -126,11 +125,11 @@ static int take_synced(struct vk_op *op, struct cc_err *err) {
     }
 }
 
-int vk_save_take(struct vk_op *op, struct cc_err *err) {
+int vk_save_take(struct vk_op *op, bool may_run_on, struct cc_err *err) {
     if (op->event != VK_ON_SHUTDOWN)
         vk_trim_guest(op->entry);
     struct cc_mono start = cc_now_mono();
-    int rc = take_synced(op, err);
+    int rc = take_synced(op, may_run_on, err);
 
     vk_count1(op->provider->metrics.snapshot_save, rc == 0 ? "ok" : "failed");
     if (rc == 0)

@@ -23,7 +23,8 @@ static int save(struct vk_op *op, struct cc_err *err) {
     vk_entry_set_vm_state(op->entry, VK_VM_UP);
     bool is_nic_dropped = op->type->drop_nic && op->type->drop_nic(op->entry, &why) == 0;
 
-    if (vk_save_take(op, err) == 0)
+    /* After the reboot, the snapshot of a guest that ran on would not be known to be its last state. */
+    if (vk_save_take(op, false, err) == 0)
         return 0;
     /* A call that reports an error may have worked. */
     vk_guest_done(&guest);

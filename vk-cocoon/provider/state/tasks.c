@@ -45,12 +45,16 @@ struct cc_fiber *vk_task_start(struct vk_provider *provider, const char *name, C
     return NULL;
 }
 
-bool vk_task_is_running(const struct vk_provider *provider, CC_YIELDS void (*run)(void *arg)) {
+bool vk_task_is_running_for(const struct vk_provider *provider, CC_YIELDS void (*run)(void *arg), const void *arg) {
     for (const struct vk_task *task = provider->tasks; task; task = task->next) {
-        if (task->run == run)
+        if (task->run == run && (!arg || task->arg == arg))
             return true;
     }
     return false;
+}
+
+bool vk_task_is_running(const struct vk_provider *provider, CC_YIELDS void (*run)(void *arg)) {
+    return vk_task_is_running_for(provider, run, NULL);
 }
 
 void vk_tasks_stop(struct vk_provider *provider) {

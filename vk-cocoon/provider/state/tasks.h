@@ -9,6 +9,8 @@
 struct cc_fiber *vk_task_start(struct vk_provider *provider, const char *name, CC_YIELDS void (*run)(void *arg),
                                void *take_arg, void (*free_arg)(void *arg));
 bool vk_task_is_running(const struct vk_provider *provider, CC_YIELDS void (*run)(void *arg));
+/* The same for the task with that argument; NULL = any. */
+bool vk_task_is_running_for(const struct vk_provider *provider, CC_YIELDS void (*run)(void *arg), const void *arg);
 CC_YIELDS void vk_tasks_stop(struct vk_provider *provider);
 
 #endif

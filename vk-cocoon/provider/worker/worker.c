@@ -1,5 +1,5 @@
-/* A pod has at most three more fibers: its probe, its `readinessProbe`, and a refresh that writes its status, also
- * during a long push.
+/* A pod has at most four more fibers: its probe, its `readinessProbe`, one that prepares the images of a reboot, and a
+ * refresh that writes its status, also during a long push.
  *
  * An action runs to its end, as does the hibernate of a terminating pod, whose successor needs that snapshot. These are
  * the exceptions:
@@ -32,6 +32,7 @@
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/periodic_copy.h"
 #include "provider/ops/ready.h"
+#include "provider/ops/reboot_images.h"
 #include "provider/ops/recover.h"
 #include "provider/ops/shutdown.h"
 #include "provider/ops/wake.h"
@@ -163,6 +164,7 @@ static int run_action(struct vk_entry *entry, enum vk_action action, enum vk_pod
     vk_environment_notice(entry);
     vk_command_notice(entry);
     vk_readiness_probe_notice(entry);
+    vk_reboot_images_notice(entry);
     if (action != VK_ACTION_CAPTURE)
         vk_capture_notice(entry, event);
     cc_pod_unref(op.pod);

@@ -85,6 +85,23 @@ CC_YIELDS static void stops_in_order(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* A guest that does not respond is not synced, so each reboot keeps both its undo and its save. */
+CC_YIELDS static void rebooted_four_times(struct sim_world *world) {
+    begin(world);
+    for (int i = 0; i < 4; i++) {
+        world->guests.agents_down_until_ms = INT64_MAX;
+        sim_user_reboot(world, "a", NULL);
+        for (int64_t ms = 0; ms < DOWNLOAD_MS && !shows(world, "Booting"); ms += 50)
+            sim_sleep(world, 50);
+        world->guests.agents_down_until_ms = 0;
+        story_settle(world);
+    }
+    json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    expect(world, json_array_size(snapshots) == 6, "both snapshots of each of the last three reboots stay");
+    story_delete_set(world);
+}
+
 CC_YIELDS static void revert_during(struct sim_world *world, const char *verb) {
     resize_until(world, begin(world), verb);
     sim_sleep(world, 1000);
@@ -158,6 +175,7 @@ CC_YIELDS static void edited_during_first_download(struct sim_world *world) {
 SIM_SCENARIOS = {
     {"disk-boot-unneeded", "the size is edited while the first image is downloaded", 1, edited_during_first_download},
     {"disk-boot-stops", "a resize takes the undo, stops the command, and boots its last write", 1, stops_in_order},
+    {"disk-boot-four-times", "a hung guest is rebooted four times", 1, rebooted_four_times},
     {"disk-boot-reverted-undo", "an edit is reverted while the undo is taken", 1, reverted_in_undo},
     {"disk-boot-reverted-save", "an edit is reverted after the command has stopped", 1, reverted_in_save},
     {"disk-boot-reverted-boot", "an edit is reverted while the disk boots", 1, reverted_in_boot},

@@ -102,7 +102,8 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
         rc = op_pass_find_pod(pass, pod_name, false, &pod, err);
     if (rc == 0 && !pod)
         rc = op_undo_keep(pass, pod_name, of.vm_name, choice->stored, &note, err);
-    bool is_copying = op_undo_is_pending(&pass->snapshots, pod_name);
+    bool is_copying =
+        op_undo_other_is_pending(&pass->snapshots, pod_name, op_keep_name(pass, pod_name, choice->stored->id.digest));
     if (rc == 0 && note && !is_copying)
         rc = is_copying_displaced_pin(pass, of.vm_name, &is_copying, err);
     if (is_copying)

@@ -11,6 +11,7 @@
 #include "oci/kept_tags.h"
 
 #define REPLACED_TTL_MIN_S 86400 /* also where the undo for discards is shorter or off */
+#define COPY_PATIENCE_MS ((OP_REPAIR_PATIENCE_S + 600) * INT64_C(1000)) /* the copy itself may wait for a repair */
 
 const char *op_keep_name(struct op_pass *pass, const char *pod_name, const char *digest) {
     return cc_arena_printf(&pass->arena, "%s-%s", pod_name, cc_discarded_tag(digest, &pass->arena));
@@ -164,10 +165,28 @@ int op_keep_as_previous(struct op_pass *pass, const char *vm_name, const char *d
     return rc;
 }
 
+/* The set waits for this copy, so one that does not end counts as refused. The wait begins again when the operator
+ * restarts. */
+static void limit_wait(struct op_pass *pass, struct op_kept *kept) {
+    struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
+    int64_t left_ms = COPY_PATIENCE_MS - (notes ? op_notes_damage_age_ms(notes, kept->snapshot->base.meta.uid) : 0);
+
+    if (left_ms > 0) {
+        op_pass_recheck_after(pass, left_ms);
+        return;
+    }
+    kept->state = OP_KEPT_REFUSED;
+    kept->cause = cc_arena_printf(&pass->arena, "%s is still pending after %d minutes", kept->name,
+                                  (int)(COPY_PATIENCE_MS / 60000));
+}
+
 int op_keep(struct op_pass *pass, struct op_keep request, struct op_kept *ret, struct cc_err *err) {
     const struct op_snapshot_plan plan = plan_of(pass, &request);
     bool has_tag = request.reason == OP_KEEP_REMOVED;
     int rc = ensure_snapshot(pass, &plan, ret, err);
+
+    if (request.reason == OP_KEEP_DISCARDED && ret->state == OP_KEPT_PENDING && ret->snapshot)
+        limit_wait(pass, ret);
     bool lacks_snapshot = ret->state == OP_KEPT_REFUSED || ret->state == OP_KEPT_FAILED;
 
     for (size_t i = 0; rc == 0 && lacks_snapshot && request.reason == OP_KEEP_EARLIER && i < plan.count; i++)

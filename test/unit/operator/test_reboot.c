@@ -5,6 +5,7 @@
 #include "api/node.h"
 #include "guest/kept_spec.h"
 #include "guest/reboot.h"
+#include "meta/discarded.h"
 #include "meta/guest_size.h"
 #include "meta/mounts.h"
 #include "meta/pod_reason.h"
@@ -864,6 +865,30 @@ static void nothing_can_be_kept(void *arg) {
     end(&t);
 }
 
+static void copy_for_an_edit_stays_pending(void *arg CC_UNUSED) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {};
+    struct op_test t;
+
+    begin(&t, SPEC, true);
+    t.controller->options.discard_retention_s = 3600;
+    op_put_tag(&t, VM_M, "hibernate", IMG);
+    const char *kept = cc_discarded_tag(cc_memory_registry_tag(t.store, VM_M, "hibernate"), &arena);
+
+    op_edit_spec(&t, 2, "{'agent':{'image':'other:1','mode':'run'}}");
+    fake_kube_drop(t.api, "pods", "ns", "demo-0");
+    reconcile(&t);
+    wait_and_reconcile(&t, 2390000);
+    ck_assert(!fake_kube_get(t.api, "pods", "ns", "demo-0") && op_has_tag(&t, VM_M, "hibernate"));
+    wait_and_reconcile(&t, 10000);
+    ck_assert_msg(fake_kube_get(t.api, "pods", "ns", "demo-0") && op_has_tag(&t, VM_M, kept), "%s", t.err.msg);
+    end(&t);
+}
+
+START_TEST(edit__waits_for_its_copy_only_for_a_limited_time) {
+    cc_test_run_virtual(copy_for_an_edit_stays_pending, NULL);
+}
+END_TEST
+
 static void undo_is_refused(void *status) {
     struct op_test t;
 
@@ -902,7 +927,7 @@ START_TEST(edit__that_is_reverted_withdraws_a_pod_that_has_not_booted) {
 }
 END_TEST
 
-OP_SUITE_MAIN("reboot", undo__holds_a_reboot_only_for_a_limited_time,
+OP_SUITE_MAIN("reboot", edit__waits_for_its_copy_only_for_a_limited_time, undo__holds_a_reboot_only_for_a_limited_time,
               edit__that_is_reverted_withdraws_a_pod_that_has_not_booted, mounts__change_in_a_reboot_or_not_at_all,
               mounts__that_are_not_applied_leave_the_guest_running, request__is_refused_before_the_guest_is_touched,
               node__that_does_not_sync_loses_nothing, guest__that_is_paused_for_memory_keeps_its_writes,

@@ -96,7 +96,8 @@ static int give_up(struct sim_daemon *daemon, struct cc_kube_answer *ret, struct
 /* is_late: the server does not get it now. */
 static void look_at_write(struct sim_daemon *daemon, const struct cc_kube_exchange *exchange, bool is_late) {
     json_t *body cc_cleanup(cc_json_decref_p) = NULL;
-    bool matters = strstr(exchange->path, "/pods") || strstr(exchange->path, "/cocoonsets");
+    bool matters = strstr(exchange->path, "/pods") || strstr(exchange->path, "/cocoonsets") ||
+                   (strstr(exchange->path, "/cocoonsnapshots/") && strcmp(exchange->method, "DELETE") == 0);
     if (exchange->body && matters) {
         body = cc_kube_read(exchange->body, exchange->body_bytes, NULL);
         if (!body)

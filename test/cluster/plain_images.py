@@ -52,16 +52,26 @@ def busybox(folder):
     return write_layout(folder, [tar_of(busybox_entries())], {"Cmd": ["sh"]})
 
 
+def redis_packages():
+    """Their folder. The first call needs the machine's network, and so must precede enter_namespace()."""
+    folder = REPO / "build/redis-packages"
+    if not folder.exists():
+        draft = tempfile.mkdtemp(dir=folder.parent)
+        subprocess.run(["apt-get", "-qq", "download", "redis-tools", "libatomic1", "libjemalloc2", "liblzf1"], cwd=draft, check=True)
+        os.rename(draft, folder)
+    return folder
+
+
 def redis(folder):
     """Debian's Redis without a configuration file, as in the official image."""
     with tempfile.TemporaryDirectory() as packages:
-        subprocess.run(["sh", "-ec", 'apt-get -qq download redis-tools libatomic1 libjemalloc2 liblzf1; for deb in *.deb; do dpkg-deb -x "$deb" .; done'],
-                       cwd=packages, check=True)
+        for package in redis_packages().iterdir():
+            subprocess.run(["dpkg-deb", "-x", package, packages], check=True)
         programs = {"redis-server": f"{packages}/usr/bin/redis-check-rdb", "redis-cli": f"{packages}/usr/bin/redis-cli"}
         unpacked = next(pathlib.Path(packages).glob("usr/lib/*-linux-gnu"))
         listing = subprocess.check_output(["ldd", *programs.values()], env=os.environ | {"LD_LIBRARY_PATH": str(unpacked)}, text=True)
         files = {f"bin/{name}": path for name, path in programs.items()}
-        files |= {path.removeprefix(f"{packages}/usr")[1:]: path for path in re.findall(r"(/\S+) \(0x", listing)}
+        files |= {path[1:] if "/ld-" in path else f"lib/{os.path.basename(path)}": path for path in re.findall(r"(/\S+) \(0x", listing)}
         layer = tar_of([entry("data/"), *(entry(name, pathlib.Path(path).read_bytes(), mode=0o755) for name, path in files.items())])
     return write_layout(folder, [tar_of(busybox_entries()), layer], {"Cmd": ["redis-server"], "WorkingDir": "/data"})
 

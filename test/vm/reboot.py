@@ -300,6 +300,7 @@ def guest_of_0_6_gets_no_larger_disk(case):
 
 if __name__ == "__main__":
     qemu_bundles.debian()
+    plain_images.redis_packages()
     enter_namespace()
     sys.exit(run_suite([], [grows_while_sqlite_writes, fork_grows_and_spares_its_source, operator_is_killed_at_each_step,
                             node_is_killed_at_each_step, grows_by_an_edit, edits_that_keep_the_guest, paused_claim_keeps_its_last_file,

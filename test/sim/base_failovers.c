@@ -9,7 +9,6 @@
 #include "cocoonset/memory/failover_states.h"
 #include "meta/keys.h"
 #include "meta/local_capture.h"
-#include "meta/position.h"
 #include "meta/state_loss.h"
 #include "oci/reference.h"
 #include "support/node/fake_host_internal.h"
@@ -52,7 +51,7 @@ static void check_inherited(struct sim_world *world, const struct sim_vm *vm, co
     if (!cc_json_bool(cc_json_member(vm->births, vm_id), "isLocalFork"))
         return;
     const char *digest = cc_memory_registry_tag(world->store, vm->name, CC_TAG_BASE);
-    char *mark cc_cleanup(cc_free_p) = cc_xasprintf("\"" CC_ANNOTATION_SAVED_FROM "\":\"%s\"", vm_id);
+    char *mark cc_cleanup(cc_free_p) = cc_xasprintf("\"%s\"", vm_id);
 
     if (!digest || !cc_text_contains(cc_memory_registry_manifest(world->store, vm->name, digest, NULL), mark))
         return;

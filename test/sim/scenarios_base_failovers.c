@@ -601,7 +601,8 @@ CC_YIELDS static void garbled_responses(struct sim_world *world) {
 
     cc_memory_registry_set_hook(world->store, garble_blobs, NULL);
     taint(world, host);
-    expect(world, !*sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID), "the guest waits for the registry");
+    expect(world, sim_pod(world, "a-0") && !*sim_annotation(sim_pod(world, "a-0"), CC_KEY_VM_ID),
+           "the new pod waits for the registry");
     cc_memory_registry_set_hook(world->store, NULL, NULL);
     sim_sleep(world, AWAY_MS);
     expect_resumed(world, "a-0", bring_back(world, host), memory);

@@ -22,6 +22,7 @@
 #define QUICK_POLL_MS 10 /* where the next step must meet the agent's background work */
 #define PATIENCE_MS 900000
 #define AWAY_MS 300000
+#define SLOW_MOUNT_MS 2000
 #define SAVE "snapshot save"
 
 /* Guest n is the main agent of set "gn", and was forked from the snapshot "sn". */
@@ -193,7 +194,12 @@ CC_YIELDS static void story_overtaken(struct sim_world *world) {
     lose_host_and_end(world, 1, copied);
 }
 
-/* The source has resumed a snapshot, and has no copy yet. */
+CC_YIELDS static int delay_mounts(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                  const char *reference CC_UNUSED, struct cc_err *err) {
+    return op == CC_REGISTRY_MOUNT_BLOB ? cc_sleep_ms(SLOW_MOUNT_MS, err) : 0;
+}
+
+/* The source has resumed a snapshot, and has no copy yet. Its deletion has to wait for the fork's mounts. */
 CC_YIELDS static void story_of_resumed(struct sim_world *world) {
     begin(world);
     sim_user_patch_set(world, guest(0).set, "{'spec':{'suspend':true}}");
@@ -202,7 +208,9 @@ CC_YIELDS static void story_of_resumed(struct sim_world *world) {
     story_settle(world);
     uint64_t resumed = base_of(world, 0);
 
+    cc_memory_registry_set_hook(world->store, delay_mounts, NULL);
     fork_and_delete_source(world, 1);
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
     expect(world, base_of(world, 1) == resumed, "the fork has the snapshot that its source resumed");
     sim_sleep(world, SOON_MS);
     expect(world, *annotation(world, 1, CC_KEY_LAST_COPY), "the fork's pod shows that state");

@@ -103,7 +103,7 @@ MUTANTS = [
     {
         "name": "any-failed-pull-is-damage",
         "scenario": "v3-base-garbled",
-        "why": "a guest gives up its newest state because a proxy has responded in place of the registry",
+        "why": "the operator takes a failover back because a proxy has responded in place of the registry",
         "edits": [(CHECK, "if (rc != 0 && !cc_snapshot_is_unusable(rc, err))", "if (rc != 0 && rc != CC_PROTOCOL)")],
     },
     {

@@ -295,7 +295,7 @@ static const char *why_not_at_rest(const struct sim_world *world, const json_t *
     if (cc_json_text(cc_json_member(snapshot, "status"), "completionTime"))
         return cc_json_path(snapshot, "spec", "ttlSecondsAfterFinished", NULL) &&
                        cc_json_int(cc_json_member(snapshot, "spec"), "ttlSecondsAfterFinished", 0) < 600 &&
-                       !is_of_listed_guest(sim_set(world, set), snapshot)
+                       !(set && is_of_listed_guest(sim_set(world, set), snapshot))
                    ? "has not expired"
                    : NULL;
     return cc_text_equal(reason, "SourceNotFound") || cc_text_equal(reason, "SourceNotReady") ? NULL : "is pending";

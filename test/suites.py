@@ -421,7 +421,7 @@ SUITES = [
     e2e("e2e-upgrade", CAMPAIGN, 700, f"{CHART} CHANGELOG.md"),
     e2e("e2e-upgrade-by-hand", CAMPAIGN, 900, f"{CHART} CHANGELOG.md"),
     e2e("e2e-fleet", CAMPAIGN, 2400, f"{CHART} {HOSTS} {HOST_SETUP} test/e2e/rig/"),
-    e2e("e2e-fork-chain", CAMPAIGN, 1500, f"{VK}provider/ops/inherit_base {VK}provider/monitor/heritage"),
+    e2e("e2e-fork-chain", CAMPAIGN, 1000, f"{VK}provider/ops/inherit_base {VK}provider/monitor/heritage"),
     e2e("e2e-rig-cleanup", CAMPAIGN, 180, "test/e2e/rig/"),
     e2e("e2e-published", CAMPAIGN, 400, "hack/release hack/publish hack/push-images charts/cocoon/README.md"),
     Suite("hardware", 'test/hardware/run.py "$@"', Check.ALONE, 900, "", needs="vms"),

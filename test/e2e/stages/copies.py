@@ -16,7 +16,8 @@ from .lost_hosts import await_old_vm, end_taint, fail_over, free_host, keep_oper
 
 INTERVAL_SECONDS = 30
 UPLOAD_SECONDS = 30  # with the wait for the host's other guests, in emulation
-CHAIN_INTERVAL_SECONDS, CHAIN_STEP_SECONDS, CHAIN_FORKS = 300, 60, 13  # so the last forks inherit a second copy
+CHAIN_INTERVAL_SECONDS, CHAIN_STEP_SECONDS = 300, 60
+CHAIN_FORKS_MIN, CHAIN_FORKS_MAX = 6, 8  # the chain outlasts an interval, and fails once its first copy is overdue
 LAST_COPY = "vm.cocoonstack.io/last-copy"
 # The count is only in the shell's memory, so it continues only if the process does.
 WRITER = ("mkdir -p /files; n=0; while :; do n=$((n + 1)); echo $n > /files/$n; sync; "
@@ -51,23 +52,27 @@ class Reports(Listener):
 
 
 @contextlib.contextmanager
-def short_interval(seconds=INTERVAL_SECONDS):
-    helm_upgrade(f"--set=node.copyIntervalSeconds={seconds}")
+def short_interval():
+    helm_upgrade(f"--set=node.copyIntervalSeconds={INTERVAL_SECONDS}")
     with Reports() as reports:
         yield reports
     helm_upgrade("--set=node.copyIntervalSeconds=3600")
 
 
+def last_copy(guest):
+    """None while it has no copy. The pod of such a fork shows since when its work is at risk."""
+    value = get("pod", guest.pod)["metadata"]["annotations"].get(LAST_COPY)
+    return None if not value or value.startswith("claimed ") else value
+
+
 def await_copies(guest, count):
-    def last_copy():
-        return get("pod", guest.pod)["metadata"]["annotations"].get(LAST_COPY)
     for _ in range(count):
-        before = last_copy()
-        until(f"the next copy of {guest.pod}", lambda before=before: last_copy() != before)
+        before = last_copy(guest)
+        until(f"the next copy of {guest.pod}", lambda before=before: last_copy(guest) != before)
 
 
-def lose(reports, host, guests, lag_seconds, afterwards=lambda: None, drain=None):
-    """Cuts the power, checks each guest on the other host, and brings the host back."""
+def cut_and_resume(reports, host, guests, lag_seconds, afterwards=lambda: None):
+    """Cuts the power, and checks each guest on the other host."""
     host.cut_power()
     cut = time.monotonic()
     afterwards()
@@ -81,6 +86,11 @@ def lose(reports, host, guests, lag_seconds, afterwards=lambda: None, drain=None
         say(f"  {old.name} continues at file {resumed} of {before[-1][1]}, and lacks {lag:.0f} s")
         expect(f"{old.name} has its process, and lacks at most {lag_seconds} s", resumed > 1 and lag <= lag_seconds, True)
         expect("its files", new.sh(f"cd /files; cat $(seq {resumed})").split(), [str(number + 1) for number in range(resumed)])
+
+
+def lose(reports, host, guests, lag_seconds, afterwards=lambda: None, drain=None):
+    """Also brings the host back, for the later stages."""
+    cut_and_resume(reports, host, guests, lag_seconds, afterwards)
     host.power_on()
     kept = [await_old_vm(guest)["metadata"]["name"] for guest in guests]
     end_taint(host, drain)
@@ -119,21 +129,26 @@ def copied_guests():
 
 
 def chain_of_forks():
-    """No guest lives as long as the interval, and each has all the work of those before it."""
+    """No guest lives as long as the interval, and each has all the work of those before it. The host stays off."""
     host = free_host()
-    with short_interval(CHAIN_INTERVAL_SECONDS) as reports:
+    helm_upgrade(f"--set=node.copyIntervalSeconds={CHAIN_INTERVAL_SECONDS}")
+    with Reports() as reports:
         keep_operator_off(host)
         run("kubectl", "cordon", other_than(host).virtual_node)
         apply({"apiVersion": "cocoonset.cocoonstack.io/v1", "kind": "CocoonSet", "metadata": {"name": "link0"}, "spec": writing_spec()})
         guest, begin = Writer("link0"), time.monotonic()
-        for number in range(1, CHAIN_FORKS + 1):
+        for number in range(1, CHAIN_FORKS_MAX + 1):
             time.sleep(max(0, begin + number * CHAIN_STEP_SECONDS - time.monotonic()))
+            copy = last_copy(guest)
             source, guest = guest, fork(guest, f"link{number}", host)
             guest.host_names |= source.host_names
             expect("the fork is local", "vm.cocoonstack.io/from-capture" in get("pod", guest.pod)["metadata"]["annotations"], True)
             run("kubectl", "delete", "cocoonset", source.name)
-        lose(reports, host, [guest], CHAIN_INTERVAL_SECONDS + UPLOAD_SECONDS)
-        run("kubectl", "delete", "cocoonset", guest.name)
+            say(f"  {guest.name} runs, and its source is deleted; the source's copy: {copy}")
+            if copy and number >= CHAIN_FORKS_MIN:
+                break
+        expect("the last fork's source had a copy", bool(copy), True)
+        cut_and_resume(reports, host, [guest], CHAIN_INTERVAL_SECONDS + UPLOAD_SECONDS)
 
 
 def lost_during_a_copy():

@@ -452,23 +452,40 @@ CC_YIELDS static int record_pushed_snapshot(struct op_pass *pass, const struct c
     return op_pass_store(pass, err);
 }
 
-/* Returns the entry of the pod's slot if it shows a hibernated guest although the pod has a later VM; else NULL. */
-static const struct cc_guest_status *find_outdated(struct op_pass *pass, const struct cc_pod *pod) {
-    const char *name = pod->base.meta.name;
-    const struct cc_guest_status *guest = pass->guests.items ? op_guests_find(&pass->guests, name) : NULL;
+/* A deletion other than an eviction gives the guest up, and a cache may still show a pod whose end is reported. */
+static bool needs_first_entry(struct op_pass *pass, const struct cc_pod *pod) {
+    const struct cc_loss_status *known = latest_loss(pass, pod->base.meta.name);
 
-    return guest && guest->hibernated && op_pod_has_vm(pod) && op_is_managed_slot(pass->set, name) &&
-                   !cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID))
-               ? guest
-               : NULL;
+    return cc_pod_is_managed(pod) &&
+           (!cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernated_by_eviction(pod)) &&
+           op_reclaim_state(&pass->record, cc_pod_annotation(pod, CC_KEY_VM_NAME)) != OP_VM_DISCARD &&
+           !(known && cc_text_equal(known->cause, CC_LOSS_POD_REPLACED) &&
+             cc_text_equal(known->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID)));
 }
 
-bool op_loss_list_resumed_vm(struct op_pass *pass, const struct cc_pod *pod) {
-    const struct cc_guest_status *guest = find_outdated(pass, pod);
+/* The pod has a VM, and its slot has no entry, or one that shows the guest hibernated from an earlier VM. */
+static bool has_unlisted_vm(struct op_pass *pass, const struct cc_pod *pod) {
+    if (!pass->guests.items || !op_pod_has_vm(pod) || !op_is_managed_slot(pass->set, pod->base.meta.name))
+        return false;
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+
+    return guest ? guest->hibernated && !cc_text_equal(guest->vm_id, cc_pod_annotation(pod, CC_KEY_VM_ID))
+                 : needs_first_entry(pass, pod);
+}
+
+bool op_loss_list_new_vm(struct op_pass *pass, const struct cc_pod *pod) {
+    if (!has_unlisted_vm(pass, pod))
+        return false;
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, pod->base.meta.name);
+
+    if (guest && !op_guest_is_in(guest, pod))
+        return false;
+    const struct cc_cache *nodes = pass->controller->options.virtual_nodes;
+    const struct cc_object *node = nodes ? cc_cache_get(nodes, "", pod->node_name) : NULL;
     struct op_owned_pod owned = op_classify_one(pod);
 
-    if (!guest || !op_guest_is_in(guest, pod))
-        return false;
+    owned.node_uid = node ? cc_arena_strdup(&pass->arena, node->meta.uid) : NULL;
+    cc_object_unref(node);
     op_pass_retire(pass, cc_object_ref(&pod->base));
     op_guests_refresh(&pass->guests, pass->set, &(struct op_pods){.items = &owned, .count = 1}, &pass->arena);
     return true;
@@ -497,7 +514,7 @@ CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owne
     }
     follow_guest(pass, owned, tag.saved, ret_store);
     if (cc_pod_has_id_of_lost_vm(owned->pod))
-        *ret_store |= op_loss_list_resumed_vm(pass, owned->pod);
+        *ret_store |= op_loss_list_new_vm(pass, owned->pod);
     if (!read_report(pass, owned->pod, &loss))
         return 0;
     int rc = record_pushed_snapshot(pass, &loss, err);
@@ -548,11 +565,11 @@ int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
 }
 
 /* The pod is read live, because the entry must not return to a pod that it has left. */
-int op_losses_store_resumed(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
+int op_losses_store_new_vm(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
     struct op_owned_pod owned = op_classify_one(pod);
     bool is_present = false, must_store = false;
 
-    if (!op_pass_registry(pass) || !find_outdated(pass, pod))
+    if (!op_pass_registry(pass) || !has_unlisted_vm(pass, pod))
         return 0;
     cc_object_ref(&pod->base); /* a read replaces the reference that `owned` holds */
     int rc = op_pass_read_pod(pass, &owned, &is_present, err);
@@ -562,7 +579,7 @@ int op_losses_store_resumed(struct op_pass *pass, const struct cc_pod *pod, stru
     op_pass_retire(pass, &owned.pod->base);
     if (rc != 0 || !is_present)
         return rc;
-    op_loss_list_resumed_vm(pass, owned.pod);
+    op_loss_list_new_vm(pass, owned.pod);
     return op_losses_store(pass, err);
 }
 

@@ -25,17 +25,17 @@ CC_YIELDS CC_MUST_USE int op_losses_observe_missing(struct op_pass *pass, struct
 /* Stores pass->guests, and announces the losses that op_loss_record has noted. Their guests stay listed, but the
  * entries move in memory. After an error the reconcile must end. */
 CC_YIELDS CC_MUST_USE int op_losses_store(struct op_pass *pass, struct cc_err *err);
-/* A guest that resumed just before it was evicted or its VM vanished may still be listed with the VM that it left. A
+/* A guest that booted or resumed since the last status write is not listed, or is listed with the VM that it left. A
  * failover finds its saved states by the VM's id, so this lists the pod's VM. Returns true if it did: the entries have
  * then moved in memory, and are not stored yet. */
-bool op_loss_list_resumed_vm(struct op_pass *pass, const struct cc_pod *pod);
+bool op_loss_list_new_vm(struct op_pass *pass, const struct cc_pod *pod);
 /* The node has reported that this very VM vanished. */
 bool op_loss_is_reported_gone(struct op_pass *pass, const struct cc_guest_status *guest);
 
-/* Lists the VM of an evicted pod whose guest has resumed since the last status, which lists no terminating pod. Its
- * host may be lost before the hibernate ends. Makes no request for any other pod. After an error the reconcile must
- * end. */
-CC_YIELDS CC_MUST_USE int op_losses_store_resumed(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err);
+/* Lists the VM of an evicted pod whose guest has booted or resumed since the last status, which lists no terminating
+ * pod. Its host may be lost before the hibernate ends. Makes no request for any other pod. After an error the reconcile
+ * must end. */
+CC_YIELDS CC_MUST_USE int op_losses_store_new_vm(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err);
 /* Stores the hibernated guest of a terminating pod in status.guests. If that replaces the entry of an earlier pod, the
  * loss of that guest is stored with it. After an error the reconcile must end. */
 CC_YIELDS CC_MUST_USE int op_losses_store_evicted(struct op_pass *pass, struct op_owned_pod *owned, struct cc_err *err);

@@ -102,7 +102,7 @@ static bool is_other_node(const struct cc_guest_status *guest, const char *node_
 /* The node keeps an evicted pod whose VM is gone until the status says so. Otherwise an operator that does not see the
  * pod go would take that for a user's deletion, and boot a fresh guest. */
 CC_YIELDS static int follow_evicted_pod(struct op_pass *pass, const struct cc_pod *pod, struct cc_err *err) {
-    int rc = op_losses_store_resumed(pass, pod, err);
+    int rc = op_losses_store_new_vm(pass, pod, err);
     struct cc_guest_status *guest = guest_in(pass, pod);
 
     if (rc != 0 || !guest || guest->hibernated || guest->is_host_lost || !cc_pod_has_id_of_lost_vm(pod))
@@ -225,7 +225,7 @@ CC_YIELDS static int release(struct op_pass *pass, const struct cc_pod *pod, str
         return 0;
     }
     /* The loss is reported from status.guests, so the entry must name this VM and the cause before the pod is gone. */
-    op_loss_list_resumed_vm(pass, pod);
+    op_loss_list_new_vm(pass, pod);
     struct cc_guest_status *guest = guest_in(pass, pod);
     if (guest)
         guest->is_host_lost = op_pod_has_vm(pod) && !op_pod_reports_hibernated(pod);

@@ -48,9 +48,15 @@ CC_YIELDS static int import_released_main(struct op_pass *pass, struct cc_err *e
     return op_pass_store(pass, err);
 }
 
-static bool is_first_seen(const struct op_pass *pass) {
-    return !pass->memories.uid && pass->pods.count == 0 && cc_text_is_empty(pass->set->status.phase) &&
-           cc_text_is_empty(pass->set->origin_status.phase);
+/* A new set's pod may be evicted, and so recorded, before the first status is written. */
+static bool is_first_seen(struct op_pass *pass) {
+    if (pass->memories.uid || !cc_text_is_empty(pass->set->status.phase) ||
+        !cc_text_is_empty(pass->set->origin_status.phase))
+        return false;
+    struct op_pods pods cc_cleanup(op_pods_done);
+
+    op_pass_all_pods(pass, &pods);
+    return pods.count == 0 && pass->set->status.guest_count == 0;
 }
 
 /* A backup from before the first guest looks like a new set. If that is released, no pod would find the snapshot of

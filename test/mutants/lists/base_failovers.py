@@ -68,7 +68,7 @@ MUTANTS = [
         "name": "unseen-resume-is-not-listed",
         "scenario": "v3-base-unseen-evicted",
         "why": "the status names the VM that an evicted guest has left, so a failover misses its newest copy",
-        "edits": [(PODS, "int rc = op_losses_store_resumed(pass, pod, err);", "int rc = 0;")],
+        "edits": [(PODS, "int rc = op_losses_store_new_vm(pass, pod, err);", "int rc = 0;")],
     },
     {
         "name": "unseen-resume-loses-its-snapshot",
@@ -80,7 +80,25 @@ MUTANTS = [
         "name": "vanished-vm-is-not-listed",
         "scenario": "v3-base-unseen-deleted",
         "why": "the loss of a VM that vanished just after a resume names the VM that the guest had left",
-        "edits": [(OP + "memory/losses.c", "*ret_store |= op_loss_list_resumed_vm(pass, owned->pod);", "(void)0;")],
+        "edits": [(OP + "memory/losses.c", "*ret_store |= op_loss_list_new_vm(pass, owned->pod);", "(void)0;")],
+    },
+    {
+        "name": "unseen-boot-is-not-listed",
+        "scenario": "v3-unlisted-evicted",
+        "why": "a guest that was evicted before any status listed it boots fresh when its host is lost",
+        "edits": [(OP + "memory/losses.c", ": needs_first_entry(pass, pod);", ": needs_first_entry(pass, pod) && false;")],
+    },
+    {
+        "name": "unseen-boot-survives-a-deletion",
+        "scenario": "v3-unlisted-deleted",
+        "why": "a pod that its user deleted before any status listed it comes back with the old guest",
+        "edits": [(OP + "memory/losses.c", "(!cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernated_by_eviction(pod)) &&", "")],
+    },
+    {
+        "name": "new-set-passes-for-a-backup",
+        "scenario": "v3-unlisted-evicted",
+        "why": "a set whose pod is evicted before its first status reports that a backup's snapshot is gone",
+        "edits": [(OP + "memory/recovery.c", "return pods.count == 0 && pass->set->status.guest_count == 0;", "return pass->pods.count == 0;")],
     },
     {
         "name": "base-is-not-read-back",

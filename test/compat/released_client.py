@@ -23,6 +23,15 @@ FROM_WORKING_TREE = ("build", "charts", "packaging", "python", "hack/python-bloc
 CORRECTED = {"0.8.0": {
     # These cases need a cluster before 0.8.0.
     "client_features.py": [(", cluster_without_the_default_policy]", "]")],
+    # The operator now derives a copy's spec and judges failures. These read the client's private code for that.
+    "client_cases.py": [('expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(', "(set(")],
+    "client_exports.py": [("cocoon_sandbox._copies", "cocoon_sandbox._specs")],
+    "client_effects.py": [(", copies_keep_their_restrictions]", "]"), ("keeps the snapshot's label", "keeps its source's label"),
+                          ('"fork", name, "no",', '"fork", name, f"no-{name}",')],
+    # No copy starts outside its source's NetworkPolicies any more.
+    "client_forks.py": [("from_snapshot_alone, left_policies, ", ""), ("no status.forkTemplate", "after 0.8.0"),
+                        (''''"template"}', '"template"}, {"name": "B", "valueFrom": {"secretKeyRef": {"name": "no", "key": "k"}}}'\n''',
+                         ''''"snapshotName"', '"envFrom": [{"secretRef": {"name": "no"}}], "snapshotName"'\n''')],
 }}
 
 

@@ -12,6 +12,7 @@ from cocoon_sandbox._api import wait_of
 from cases import SET, History, cocoonset, run_suite
 from claims import claims_of, cocoonclaim, cocoonpool, fill_pool, take
 from cluster import enter_namespace
+from old_releases import folder_of
 from tenants import TenantCluster, account_with_rules, attempt
 from test_guest_sizes import operator_of_0_4
 
@@ -202,6 +203,20 @@ def left_policies(case):
     case.await_phase("Running", "held")
 
 
+def clients_of_0_8(case):
+    """They write the whole spec from status.forkTemplate."""
+    user, release = start(case, template=TEMPLATE, **POOL), folder_of("0.8.0")
+    with user.claim(**CLAIM, labels={"run": "1"}, shutdown_time="1h") as box:
+        script = f"import cocoon_sandbox; cocoon_sandbox.attach({box.name!r}).fork(name='of-client')"
+        for words in ((str(release / "kubectl-cocoon"), "fork", box.name, "of-plugin"),
+                      ("env", f"PYTHONPATH={release}/source/python", sys.executable, "-c", script)):
+            process = user.spawn(*words)
+            errors = process.communicate(timeout=3 * PATIENCE)[1]
+            expect(f"exit status and warning of {words}: {errors}", (process.returncode, "Warning" in errors), (0, False))
+        for name in ("of-plugin", "of-client"):
+            expect(f"what {name} inherits", (inherited(case, name), "copyOf" in case.cocoonset(name)["spec"]), (restrictions(case, box), False))
+
+
 def deadline(case):
     later = {"shutdownTime": "2099-01-01T00:00:00Z"}
     case.apply(cocoonset(fork={"family": "app", "deadline": "2020-01-01T00:00:00Z"}, lifecycle=later))
@@ -224,4 +239,5 @@ def older_operator(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline,
-                        host_crashes_during_a_fork, limit_and_labels, admission_judges_copies], [older_operator], prepare=prepare, cluster_class=TenantCluster))
+                        host_crashes_during_a_fork, limit_and_labels, admission_judges_copies, clients_of_0_8],
+                       [older_operator], prepare=prepare, cluster_class=TenantCluster))

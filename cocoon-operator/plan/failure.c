@@ -63,7 +63,9 @@ static struct failure find_at_start(const struct cc_cocoonset *set, const struct
 static bool is_starting(const struct cc_cocoonset *set, struct cc_wall now) {
     struct cc_condition stored = find(&set->status, CC_CONDITION_FAILED);
 
-    if (cc_cocoonset_is_suspended(set))
+    /* A reboot or rollback that has succeeded must not fail for what happened at the first start. */
+    if (cc_cocoonset_is_suspended(set) || !cc_text_is_empty(set->reboot_status.id) ||
+        cc_text_equal(set->restore_status.phase, CC_RESTORE_COMPLETED))
         return false;
     if (cc_text_equal(stored.reason, CC_LOSS_VM_STOPPED))
         return now.ns - stored.last_transition.ns < LOSS_SHOWN_S * CC_NS_PER_S;

@@ -233,6 +233,10 @@ static const struct {
     {"", NEW, NO_KEY, "Forbidden"},
     {"", OLD ",'conditions':[" IS("Failed", "True", "Forbidden") "]", NO_KEY, "Forbidden"},
     {"", OLD, NO_KEY, NULL},
+    /* Whoever has rebooted or rolled back a set is no longer waiting for its first start. */
+    {"", OLD ",'reboot':{'id':'r'},'conditions':[" IS("Failed", "True", "Forbidden") "]", NO_KEY, NULL},
+    {"", OLD ",'restore':{'phase':'Completed'},'conditions':[" IS("Failed", "True", "Forbidden") "]", NO_KEY, NULL},
+    {"", NEW ",'restore':{'phase':'Skipped'}", POD_FAILED, "GuestFailed"},
 };
 
 START_TEST(failure__some_causes_count_only_for_a_new_set) {

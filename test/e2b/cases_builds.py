@@ -130,6 +130,9 @@ def images_and_steps_are_checked(case):
                   "docker.io.example.com/library/a", "docker.io/library/../a/b", "https://docker.io/library/a",
                   "docker.io/library/a\n", "docker.io/library/%2e%2e/a", "localhost/library/a", "docker.io@a/library/b"):
         raised(Refusal, "", rules.image, given)
+    accepting = build_rules.Rules(cocoonpool(case, template={"fromSnapshot": "a", "acceptMissingPolicies": True}), allowed)
+    spec = accepting.spec(accepting.size(None, None).model_copy(update={"image": IMAGE}))
+    expect("what a pool says about its own snapshot", spec.keys() & {"fromSnapshot", "acceptMissingPolicies"}, set())
 
     def copying(**fields):
         plan = {"fromImage": "a", "steps": [{"type": "COPY", "args": ["a", "b", "", ""], "filesHash": HASH, **fields}]}

@@ -17,7 +17,7 @@ _COMPONENT = "[a-z0-9][-a-z0-9._]*"
 _IMAGE = re.compile(rf"(?P<repository>{_COMPONENT}(:[0-9]{{1,5}}(?=/))?(/{_COMPONENT})*)"
                     r"(?P<version>(:\w[-\w.]{0,127})?(@sha256:[0-9a-f]{64})?)", re.ASCII)
 # These fields of a pool's template belong to its own image or guests. All others are inherited, also future ones.
-_NOT_INHERITED = ("fromSnapshot", "fork", "restore", "suspend", "lifecycle", "service", "toolboxes")
+_NOT_INHERITED = ("fromSnapshot", "acceptMissingPolicies", "fork", "restore", "suspend", "lifecycle", "service", "toolboxes")
 _NOT_OF_AGENT = ("replicas", "args", "workingDir", "readinessProbe", "probePort")
 
 

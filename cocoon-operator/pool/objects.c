@@ -164,8 +164,11 @@ static const char *choose_start(const struct op_template *template, bool is_clai
     bool is_outdated =
         template->boot_snapshot && names_sources(cc_json_member(agent, "env"), cc_json_member(agent, "envFrom"));
     bool skips_boot = template->boot_snapshot && !(is_outdated && has_sub_agents(spec));
-    if (skips_boot)
+    if (skips_boot) {
         cc_json_set_text(spec, "fromSnapshot", template->boot_snapshot);
+        /* A guest that boots from the template has the same content, and is outside the same policies. */
+        cc_json_set_bool(spec, "acceptMissingPolicies", true);
+    }
     if (template->pool->starts_on_claim || (skips_boot && is_outdated && is_claimed))
         return CC_POOLED_ON_CLAIM;
     return skips_boot && is_outdated ? CC_POOLED_RESTART : CC_POOLED_AHEAD;

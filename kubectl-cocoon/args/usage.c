@@ -256,12 +256,13 @@ static const struct {
      "                           create, claim, fork: the guest's variables, and its pod's labels; each may be "
      "repeated\n"},
     {ONLY(KC_CLAIM), "  -i, --stdin, -t, --tty   claim: as in kubectl exec\n"},
-    {ONLY(KC_CLAIM) | ONLY(KC_FORK),
+    {ONLY(KC_CLAIM),
      "      --credential DOMAIN=SECRET\n"
-     "                           claim, fork: use this Secret for a domain that has a credential; may be repeated\n"},
-    {ONLY(KC_CREATE), "      --credential DOMAIN=SECRET\n"
-                      "                           create: let the host add this Secret's key to requests for the "
-                      "domain; may be repeated\n"},
+     "                           claim: use this Secret for a domain that has a credential; may be repeated\n"},
+    {ONLY(KC_CREATE) | ONLY(KC_FORK),
+     "      --credential DOMAIN=SECRET\n"
+     "                           create, fork: let the host add this Secret's key to requests for the "
+     "domain; may be repeated\n"},
     {ONLY(KC_CREDENTIAL),
      "      --domain DOMAIN      credential: an exact name that may receive the key; may be repeated.\n"
      "                           DOMAIN/PATH allows only that path, and DOMAIN/PATH/* those below it\n"

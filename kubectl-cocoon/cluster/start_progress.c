@@ -57,7 +57,7 @@ int kc_start_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     if (cc_object_is_deleting(&set->base.meta))
         rc = cc_err_set(err, CC_INVALID, "stopped waiting: CocoonSet %s is being deleted", change->name);
     else if (is_seen && !set->has_spec && cc_text_is_empty(origin->phase))
-        rc = cc_err_set(err, CC_INVALID, "delete CocoonSet %s: " CANNOT_COPY, change->name);
+        rc = cc_err_set(err, CC_INVALID, "CocoonSet %s cannot start: " CANNOT_COPY, change->name);
     else if (cc_text_equal(origin->phase, CC_RESTORE_SKIPPED))
         rc = cc_err_set(err, CC_INVALID, "CocoonSet %s is no copy: %s", change->name, origin->message);
     else if (is_seen)

@@ -32,6 +32,27 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     return kc_copy_explain(rc, err);
 }
 
+/* A set whose spec was refused has nothing but its name, which the corrected command needs again. */
+CC_YIELDS static int probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
+    const struct kc_change *change = (const struct kc_change *)ctx;
+    const char *uid = cc_json_text(cc_json_member(change->object, "metadata"), "uid");
+    const struct cc_cocoonset *set = NULL;
+    int rc = kc_start_probe(ctx, ret, err);
+
+    if (rc != CC_INVALID || kc_get_set(change->app, change->name, &set, &(struct cc_err){0}) != 0)
+        return rc;
+    if (!set->has_spec) {
+        const struct kc_new_sandbox refused = {&cc_cocoonset_resource, change->name, .uid = uid, .is_ours = true};
+
+        kc_new_sandbox_discard(change->app, &refused, false);
+    } else if (cc_text_equal(set->origin_status.phase, CC_RESTORE_PENDING)) {
+        fprintf(change->app->progress, "CocoonSet %s starts once its error is fixed. To give up, delete it.\n",
+                change->name);
+    }
+    cc_object_unref(&set->base);
+    return rc;
+}
+
 /* Those of the command line, or those that --count makes. */
 static struct cc_strlist new_names(struct kc_app *app) {
     const struct kc_arguments *arguments = &app->arguments;
@@ -54,11 +75,8 @@ static struct cc_strlist new_names(struct kc_app *app) {
 int kc_fork(struct kc_app *app, struct cc_err *err) {
     bool may_have_forks = false;
     struct origin origin = {.may_have_forks = &may_have_forks};
-    const struct kc_change_kind kind = {.resource = &cc_cocoonset_resource,
-                                        .type = KC_SET_TYPE,
-                                        .write = create,
-                                        .probe = kc_start_probe,
-                                        .ctx = &origin};
+    const struct kc_change_kind kind = {
+        .resource = &cc_cocoonset_resource, .type = KC_SET_TYPE, .write = create, .probe = probe, .ctx = &origin};
     struct cc_strlist names = new_names(app);
     int rc = app->arguments.node ? kc_check_node(app, app->arguments.node, err) : 0;
 

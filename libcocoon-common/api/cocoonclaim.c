@@ -81,6 +81,15 @@ static int decode_spec(const json_t *spec, struct cc_cocoonclaim *claim, struct 
     return cc_api_read_fields(spec, "spec", SPEC_FIELDS, CC_ARRAY_LENGTH(SPEC_FIELDS), arena, claim, err);
 }
 
+static bool has_failed_condition(const json_t *status) {
+    const json_t *conditions = cc_json_member(status, "conditions");
+
+    for (size_t i = 0; i < json_array_size(conditions); i++)
+        if (cc_text_equal(cc_json_text(json_array_get(conditions, i), "type"), CC_CONDITION_FAILED))
+            return true;
+    return false;
+}
+
 static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_cocoonclaim_status *ret) {
     ret->set_name = cc_api_text(json, "setName", arena);
     ret->set_uid = cc_api_text(json, "setUID", arena);
@@ -93,6 +102,9 @@ static void decode_status(const json_t *json, struct cc_arena *arena, struct cc_
     ret->losses = cc_losses_decode(cc_json_member(json, "stateLosses"), arena, &ret->loss_count);
     ret->summary = cc_summary_decode(cc_json_member(json, "summary"), arena);
     ret->ready = cc_ready_condition_decode(json, arena);
+    /* 0.8.0 stored an error without the condition Failed. That counts as outdated, so the operator writes it again. */
+    if (cc_claim_reason_is_error(ret->ready.reason) && !has_failed_condition(json))
+        ret->ready.observed_generation = 0;
 }
 
 int cc_cocoonclaim_decode(const json_t *json, struct cc_object **ret, struct cc_err *err) {

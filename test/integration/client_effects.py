@@ -137,7 +137,6 @@ def copies_take_their_own_values(case):
         expect(f"the plugin's copy of {name}", seen(f"of-{name}-0"), wanted)
         raised(ValueError, "keeps its source's label tier=one", create, pod_labels={"tier": "two"}, **options)
         expect_in("a changed label", "keeps its source's label tier=one", plugin(user, "fork", name, "no", "--pod-label=tier=two", status=1))
-        plugin(user, "delete", "no")
     raised(ValueError, "its own image, size and spec", create, spec={"denyIngress": False}, **options)
     expect_in("a missing Secret", "runs without its variables", plugin(user, "fork", "alone", "lacking", "--secret=absent", status=1))
     plugin(user, "suspend", "lacking")

@@ -173,7 +173,7 @@ def from_snapshot_alone(case):
         box.snapshot("saved")
     case.await_deleted(box.set_name)
     case.apply(cocoonpool(case, "held", {"fromSnapshot": "saved"}, replicas=0))
-    raised(ConditionError, "by-tier", claim, "held", **user.access)
+    raised(ConditionError, "by-tier; spec.fromSnapshot alone inherits no label and no family", claim, "held", **user.access)
     accepting = {"fromSnapshot": "saved", "acceptMissingPolicies": True}
     fill_pool(case, cocoonpool(case, "second", accepting))
     case.start(cocoonset("alone", **accepting))
@@ -181,6 +181,34 @@ def from_snapshot_alone(case):
         expect("what it inherits", inherited(case, name), (None, "", name, None))
     forged = cocoonclaim("forged", podLabels={FAMILY: box.set_name})
     expect("a claim that names a family", attempt(user, "POST", claims_of(case), forged)[0], 422)
+
+
+def boot_snapshot_outside_a_policy(case):
+    """It only saves the boot, so its pool works wherever one that boots would."""
+    user = start(case, replicas=0)
+    pool = f"/apis/{SET}v1/namespaces/{case.namespace}/cocoonpools/pool"
+    case.start(cocoonset("booted"))
+    attach("booted", **user.access).snapshot("boot")
+    select(case, "by-family", {FAMILY: "booted"})
+    record = {"name": "boot", "spec": case.api.get(pool)["spec"]["template"]["spec"]}
+    case.api.merge(pool, {"metadata": {"annotations": {SET + "boot-snapshot": json.dumps(record)}}})
+    with user.claim() as box:
+        expect("what it started from", case.cocoonset(box.set_name)["spec"].get("fromSnapshot"), "boot")
+
+
+def refusals(case):
+    user = start(case, replicas=0, **POOL)
+    with user.claim(**CLAIM) as box:
+        expect_in("the refusal", "label tier=one", plugin(user, "fork", box.name, "copy", "--pod-label=tier=two", status=1))
+        expect("what is left", [left.name for left in sandboxes(**user.access)], [box.name])
+
+    def conditions():
+        return {each["type"]: each for each in case.api.get(f"{claims_of(case)}/stored").get("status", {}).get("conditions", [])}
+    user.api.must("POST", claims_of(case), {**cocoonclaim("stored"), "spec": {"poolRef": {"name": "none"}}})
+    wait("the claim fails", PATIENCE, lambda: "Failed" in conditions())
+    # As 0.8.0 has stored it.
+    case.api.merge(f"{claims_of(case)}/stored/status", {"status": {"conditions": [conditions()["Ready"]]}})
+    raised(ConditionError, "PoolNotFound", attach, "stored", **{**user.access, "timeout": 15})
 
 
 def left_policies(case):
@@ -196,7 +224,9 @@ def left_policies(case):
             raised(ConditionError, "of-the-fork", fork.fork)
         box.snapshot("saved")
     case.await_deleted(box.set_name)
-    expect_in("the plugin's error", words, plugin(user, "fork", "saved", "held", status=1))
+    printed = plugin(user, "fork", "saved", "held", status=1)
+    for part in (words, "CocoonSet held starts once its error is fixed"):
+        expect_in("the plugin's error", part, printed)
     expect("it has a pod", "held-0" in case.pods(), False)
     plugin(user, "fork", "saved", "accepted", "--accept-missing-policies")
     case.api.must("DELETE", f"/apis/networking.k8s.io/v1/namespaces/{case.namespace}/networkpolicies/by-name")
@@ -239,5 +269,6 @@ def older_operator(case):
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline,
+                        boot_snapshot_outside_a_policy, refusals,
                         host_crashes_during_a_fork, limit_and_labels, admission_judges_copies, clients_of_0_8],
                        [older_operator], prepare=prepare, cluster_class=TenantCluster))

@@ -62,7 +62,7 @@ def a_namesake_gets_nothing(case):
     expect("the new set has the old VM", case.vm_of(case.pods()["demo-0"])[1]["id"] == vm_id, False)
     kept, = wait("the snapshot", PATIENCE, lambda: [each for each in snapshots(case) if each.get("status", {}).get("readyToUse")], 1)
     done = run_plugin(case, ["cocoon", "fork", "-n", case.namespace, kept["metadata"]["name"], "old"], case.cluster.kubeconfig)
-    expect_in("a fork does not take the new set's spec", "CocoonSet demo is gone", done.stderr)
+    expect_in("a fork does not take the new set's spec", "its source's spec is unknown", done.stderr)
 
 
 if __name__ == "__main__":

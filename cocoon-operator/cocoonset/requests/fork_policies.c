@@ -95,7 +95,8 @@ static const char *describe(struct op_pass *pass, const struct cc_strlist *left,
     const char *remedy =
         is_fork ? cc_arena_printf(&pass->arena, "select on the label " CC_KEY_FAMILY "=%s, which forks inherit",
                                   pass->set->fork.family)
-                : "spec.fromSnapshot alone inherits no label, so add the labels to spec.podMetadata";
+                : "spec.fromSnapshot alone inherits no label and no family, so select on a label in the "
+                  "spec.podMetadata of both";
 
     return cc_arena_printf(&pass->arena,
                            "it would be outside NetworkPolicies that select its source: %s; %s, or accept that with "

@@ -6,9 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "guest/state.h"
 #include "meta/epoch.h"
-#include "meta/pod_reason.h"
 
 #define MILLICORES 1000
 
@@ -177,12 +175,4 @@ bool op_reboot_is_active(const struct op_reboot *reboot) {
 
 bool op_reboot_is_for_edit(const struct op_reboot *reboot) {
     return cc_text_starts_with(reboot->id, OP_REBOOT_EDIT_PREFIX);
-}
-
-bool op_reboot_boot_is_pending(const struct cc_pod *pod) {
-    const char *digest = cc_pod_annotation(pod, CC_KEY_BOOT_FROM);
-
-    return *digest && cc_text_equal(cc_pod_memory(pod).digest, digest) && !op_pod_may_have_run(pod) &&
-           cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN &&
-           (!*cc_pod_annotation(pod, CC_KEY_BOOTED_FROM) || *cc_pod_annotation(pod, CC_KEY_BOOT_PENDING));
 }

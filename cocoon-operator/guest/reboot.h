@@ -65,7 +65,5 @@ const char *op_reboot_encode(const struct op_reboot *reboot, const char *set_uid
 
 bool op_reboot_is_active(const struct op_reboot *reboot);
 bool op_reboot_is_for_edit(const struct op_reboot *reboot);
-/* Whether the pod is to boot a disk, and its node will still abandon that boot if the pod is deleted. */
-bool op_reboot_boot_is_pending(const struct cc_pod *pod);
 
 #endif

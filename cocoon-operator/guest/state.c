@@ -1,8 +1,9 @@
 #include "guest/state.h"
 
 #include "base/text.h"
-#include "guest/reboot.h"
+#include "meta/epoch.h"
 #include "meta/pod_reason.h"
+#include "meta/reboot.h"
 #include "meta/state_loss.h"
 #include "meta/vm_spec.h"
 
@@ -28,10 +29,18 @@ bool op_pod_may_have_run(const struct cc_pod *pod) {
     return op_pod_has_vm(pod) || cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_READY);
 }
 
+bool op_pod_boot_is_pending(const struct cc_pod *pod) {
+    const char *digest = cc_pod_annotation(pod, CC_KEY_BOOT_FROM);
+
+    return *digest && cc_text_equal(cc_pod_memory(pod).digest, digest) && !op_pod_may_have_run(pod) &&
+           cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN &&
+           (!*cc_pod_annotation(pod, CC_KEY_BOOTED_FROM) || *cc_pod_annotation(pod, CC_KEY_BOOT_PENDING));
+}
+
 bool op_pod_left_without_running(const struct cc_pod *pod) {
     return !op_pod_may_have_run(pod) &&
            (!cc_text_equal(cc_pod_annotation(pod, CC_KEY_LIFECYCLE_STATE), CC_STATE_CREATING) ||
-            op_reboot_boot_is_pending(pod));
+            op_pod_boot_is_pending(pod));
 }
 
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod) {

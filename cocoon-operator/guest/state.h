@@ -19,6 +19,8 @@ enum op_guest_state op_guest_state_of(const struct cc_pod *pod); /* pod may be N
 bool op_pod_has_vm(const struct cc_pod *pod);
 /* Since its last snapshot. A commit that arrives late clears the id of a VM that runs. */
 bool op_pod_may_have_run(const struct cc_pod *pod);
+/* Whether the pod is to boot a disk, and its node will still abandon that boot if the pod is deleted. */
+bool op_pod_boot_is_pending(const struct cc_pod *pod);
 /* For the last version of a pod that is gone. A node that was creating its VM may have ended before it published it. */
 bool op_pod_left_without_running(const struct cc_pod *pod);
 bool op_pod_is_marked_for_restore(const struct cc_pod *pod);

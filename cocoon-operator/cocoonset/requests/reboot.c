@@ -360,7 +360,7 @@ CC_YIELDS static int give_up(struct op_reboot_step *step, struct cc_err *err) {
 /* A node writes to the pod before it keeps a booted guest, so deleting the pod only if it is unchanged loses none. */
 CC_YIELDS static int withdraw_pod(struct op_reboot_step *step, struct cc_err *err) {
     const struct cc_pod *pod = step->main->pod;
-    bool is_at_rest = !*pod->node_name || op_pod_reports_hibernated(pod) || op_reboot_boot_is_pending(pod) ||
+    bool is_at_rest = !*pod->node_name || op_pod_reports_hibernated(pod) || op_pod_boot_is_pending(pod) ||
                       (cc_pod_is_terminal(pod) && cc_pod_reason(pod) != CC_POD_REASON_VM_UNKNOWN);
     bool has_tag;
 

@@ -38,7 +38,7 @@ MUTANTS = [
         "name": "reboot-ignores-a-late-revert",
         "scenario": "disk-boot-reverted-boot",
         "why": "a guest loses its memory to an edit that its user has reverted",
-        "edits": [(OP + "requests/reboot.c", " || op_reboot_boot_is_pending(pod) ||", " ||")],
+        "edits": [(OP + "requests/reboot.c", " || op_pod_boot_is_pending(pod) ||", " ||")],
     },
     {
         "name": "edit-waits-for-the-first-download",

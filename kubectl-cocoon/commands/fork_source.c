@@ -70,6 +70,21 @@ CC_YIELDS static const char *sandbox_of(struct kc_app *app, const char *set_name
     return name;
 }
 
+/* Its fork would inherit that time, and never run. */
+CC_YIELDS static int check_not_expired(struct kc_app *app, const char *set_name, struct cc_err *err) {
+    const struct cc_object *set = NULL;
+    bool is_expired = kc_get(app, &cc_cocoonset_resource, set_name, &set, &(struct cc_err){0}) == 0 &&
+                      cc_text_equal(cc_cocoonset_of(set)->activity.suspend_reason, CC_SUSPEND_EXPIRED);
+
+    cc_object_unref(set);
+    if (!is_expired)
+        return 0;
+    return cc_err_set(err, CC_INVALID,
+                      "CocoonSet %s has expired, and so would its fork; edit its spec.lifecycle, or take a snapshot "
+                      "and fork that",
+                      set_name);
+}
+
 int kc_fork_source_open_snapshot(struct kc_app *app, const char *name, struct kc_fork_source *ret, struct cc_err *err) {
     int rc = kc_named_snapshot_resolve(app, &name, err);
 
@@ -98,7 +113,8 @@ int kc_fork_source_open(struct kc_app *app, struct kc_fork_source *ret, struct c
     if (*type != KC_NAME_OF_SET)
         return kc_fork_source_open_snapshot(app, *name, ret, err);
     ret->shown = sandbox_of(app, *name);
-    return capture(app, ret, err);
+    rc = check_not_expired(app, *name, err);
+    return rc != 0 ? rc : capture(app, ret, err);
 }
 
 json_t *kc_fork_manifest(const struct kc_app *app, const struct kc_fork_source *source, const char *name) {

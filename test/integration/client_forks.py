@@ -201,6 +201,9 @@ def refusals(case):
     with user.claim(**CLAIM) as box:
         expect_in("the refusal", "label tier=one", plugin(user, "fork", box.name, "copy", "--pod-label=tier=two", status=1))
         expect("what is left", [left.name for left in sandboxes(**user.access)], [box.name])
+        case.edit(box.set_name, lifecycle={"shutdownTime": "2020-01-01T00:00:00Z", "shutdownPolicy": "Suspend"})
+        case.await_phase("Suspended", box.set_name)
+        expect_in("the refusal", "has expired", plugin(user, "fork", box.name, "late", status=1))
 
     def conditions():
         return {each["type"]: each for each in case.api.get(f"{claims_of(case)}/stored").get("status", {}).get("conditions", [])}

@@ -387,6 +387,19 @@ CC_YIELDS static void story_late_copy_forked(struct sim_world *world) {
     end(world);
 }
 
+/* The copy takes longer than an edit waits for one that hangs, but none of its steps does. */
+CC_YIELDS static void story_slow_copy_edited(struct sim_world *world) {
+    struct fake_host *home = begin(world, NULL);
+
+    fake_host_set_latency(home, SAVE, INTERVAL_MS / 3);
+    fake_host_set_latency(home, EXPORT, INTERVAL_MS / 3);
+    edit_for(world, 3 * INTERVAL_MS);
+    expect(world, base_of(world, "a-0") > 0, "the edits wait for a late copy that makes progress");
+    fake_host_set_latency(home, SAVE, 0);
+    fake_host_set_latency(home, EXPORT, 0);
+    end(world);
+}
+
 CC_YIELDS static void story_late_copy_suspended(struct sim_world *world) {
     stall_late_copy(world);
     story_suspend(world, true);
@@ -518,6 +531,7 @@ SIM_SCENARIOS = {
     {"v3-copies-edited", "a set is edited more often than its copy takes", 1, story_copy_edited},
     {"v3-copies-late-suspended", "a fork waits for a late copy, and a suspend does not", 1, story_late_copy_suspended},
     {"v3-copies-late-forked", "the fork's wait has a limit, and the guest is copied later", 1, story_late_copy_forked},
+    {"v3-copies-slow-edited", "a slow copy completes while its set is edited", 1, story_slow_copy_edited},
     {"v3-copies-late-drained", "nor does a drain", 2, story_late_copy_drained},
     {"v3-copies-late-deleted", "nor does a deletion", 1, story_late_copy_deleted},
     {"v3-copies-foreign-base", "an earlier cluster has left a base under the name", 1, story_copy_foreign_base},

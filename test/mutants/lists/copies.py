@@ -220,4 +220,10 @@ MUTANTS = [
         "why": "a copy that hangs holds up every fork of its guest",
         "edits": [(COPY, "entry->capture.copy.insists = false;", "")],
     },
+    {
+        "name": "slow-copy-is-interrupted",
+        "scenario": "v3-copies-slow-edited",
+        "why": "a guest that is forked or edited often is not copied for hours",
+        "edits": [(COPY, "    copy->patience->waited_ms = 0;\n", "")],
+    },
 ]

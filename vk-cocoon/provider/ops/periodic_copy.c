@@ -29,8 +29,16 @@
 #define PAUSE_POLL_MS 50
 #define WAIT_POLL_MS 1000
 
+/* Counts how long a late copy has kept users waiting since it last made progress. */
+struct patience {
+    struct cc_timer timer;
+    struct vk_entry *entry;
+    int64_t limit_ms, waited_ms;
+};
+
 struct copy {
     struct vk_op *op;
+    struct patience *patience;
     int64_t pause_ms_left;
 };
 
@@ -56,13 +64,6 @@ void vk_periodic_copy_end_if_unwanted(struct vk_entry *entry) {
         vk_inbox_interrupt(entry, VK_INTERRUPT_SETUP);
 }
 
-/* Counts how long a late copy has kept users waiting. */
-struct patience {
-    struct cc_timer timer;
-    struct vk_entry *entry;
-    int64_t left_ms;
-};
-
 static void poll_later(struct patience *patience) {
     struct cc_loop *loop = patience->entry->provider->loop;
 
@@ -74,8 +75,8 @@ static void count_wait(struct cc_timer *timer) {
     struct vk_entry *entry = patience->entry;
 
     if (entry->pod && keeps_user_waiting(entry))
-        patience->left_ms -= WAIT_POLL_MS;
-    if (patience->left_ms > 0) {
+        patience->waited_ms += WAIT_POLL_MS;
+    if (patience->waited_ms < patience->limit_ms) {
         poll_later(patience);
         return;
     }
@@ -89,7 +90,7 @@ static void limit_wait(struct patience *patience, struct vk_entry *entry) {
 
     *patience = (struct patience){.timer.fire = count_wait,
                                   .entry = entry,
-                                  .left_ms = MAX(VK_COPY_WAIT_MS_MIN, MIN(delay_ms / 8, VK_COPY_WAIT_MS_MAX))};
+                                  .limit_ms = MAX(VK_COPY_WAIT_MS_MIN, MIN(delay_ms / 8, VK_COPY_WAIT_MS_MAX))};
     if (entry->capture.copy.insists)
         poll_later(patience);
 }
@@ -121,7 +122,11 @@ CC_YIELDS static int check_registry(const struct vk_provider *provider, struct c
                    : 0;
 }
 
-static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
+/* Between two steps, or two parts of the upload. */
+static int allow_interrupts(struct copy *copy, struct cc_err *err) {
+    struct vk_op *op = copy->op;
+
+    copy->patience->waited_ms = 0;
     vk_interrupts_allow(op->entry, VK_INTERRUPT_SETUP);
     vk_periodic_copy_end_if_unwanted(op->entry);
     return cc_fiber_is_canceled() ? cc_err_set(err, CC_CANCELED, "the copy was interrupted") : 0;
@@ -131,7 +136,7 @@ static int allow_interrupts(struct vk_op *op, struct cc_err *err) {
 
 CC_YIELDS static int pace(void *ctx, struct cc_err *err) {
     struct copy *copy = ctx;
-    int rc = allow_interrupts(copy->op, err);
+    int rc = allow_interrupts(copy, err);
 
     for (; rc == 0 && copy->pause_ms_left > 0 && vk_copies_should_yield(copy->op->provider) &&
            !keeps_user_waiting(copy->op->entry);
@@ -146,7 +151,7 @@ CC_YIELDS static int before_manifest(void *ctx, struct cc_err *err) {
     int rc = vk_pod_read(copy->op, NULL, err);
 
     if (rc == 0)
-        rc = allow_interrupts(copy->op, err);
+        rc = allow_interrupts(copy, err);
     if (rc == 0)
         vk_interrupts_allow(copy->op->entry, VK_INTERRUPT_NEVER);
     return rc;
@@ -165,10 +170,10 @@ static bool may_write_base(const struct vk_op *op) {
            vk_space_spare(op->provider) - op->space.bytes >= size / 4;
 }
 
-CC_YIELDS static int copy_guest(struct vk_op *op, struct cc_err *err) {
-    struct copy copy = {op, MIN(VK_COPY_PAUSE_MS_MAX, op->provider->options.copy_interval_ms / 4)};
+CC_YIELDS static int copy_guest(struct vk_op *op, struct patience *patience, struct cc_err *err) {
+    struct copy copy = {op, patience, MIN(VK_COPY_PAUSE_MS_MAX, op->provider->options.copy_interval_ms / 4)};
     const struct vk_background background = {.pace = {pace, &copy}, .before_manifest = {before_manifest, &copy}};
-    int rc = allow_interrupts(op, err);
+    int rc = allow_interrupts(&copy, err);
 
     if (rc == 0)
         rc = check_host(op->entry, err);
@@ -187,7 +192,7 @@ CC_YIELDS static int copy_guest(struct vk_op *op, struct cc_err *err) {
     op->space.allows_base = op->space.allows_base && may_write_base(op);
     rc = vk_capture_save(op, err);
     if (rc == 0)
-        rc = allow_interrupts(op, err);
+        rc = allow_interrupts(&copy, err);
     if (rc == 0)
         rc = vk_pre_copy_upload(op, &background, err);
     vk_interrupts_allow(op->entry, VK_INTERRUPT_NEVER);
@@ -203,7 +208,7 @@ CC_YIELDS static void attempt(struct vk_op *op) {
     entry->capture.is_pre_copying = true;
     entry->capture.copy.must_yield = false;
     limit_wait(&patience, entry);
-    failure.code = copy_guest(op, &failure);
+    failure.code = copy_guest(op, &patience, &failure);
     cc_timer_stop(op->provider->loop, &patience.timer);
     if (failure.code != 0 && (cc_fiber_is_canceled() || failure.code == CC_CANCELED || failure.code == CC_CONFLICT))
         cc_err_set(&failure, CC_CANCELED, "other operations have interrupted the copy");

@@ -5,15 +5,15 @@
  * stays usable whenever it ends.
  *
  * Captures and edits of the guest interrupt it too. But they wait for a late copy that has been interrupted before, or
- * a guest that has many of them would never be copied. That wait has a limit, which grows with the copy's delay, so
- * that a long copy completes in the end. */
+ * a guest that has many of them would never be copied. That wait ends if the copy makes no progress. The limit grows
+ * with the copy's delay, so that a long step completes in the end. */
 #ifndef VK_PROVIDER_OPS_PERIODIC_COPY_H
 #define VK_PROVIDER_OPS_PERIODIC_COPY_H
 
 #include "provider/ops/op.h"
 
 #define VK_COPY_PAUSE_MS_MAX 20000 /* for one copy in all, so that it also completes on a host that is never idle */
-/* Captures and edits wait for a late copy for an eighth of the time since it was due, within these bounds. */
+/* They wait for one step of a late copy for an eighth of the time since it was due, within these bounds. */
 #define VK_COPY_WAIT_MS_MIN 60000
 #define VK_COPY_WAIT_MS_MAX 1800000
 

@@ -204,7 +204,8 @@ static struct op_decision hibernate(const struct op_view *view, const struct op_
     if ((never_started(view, pod, CC_POD_REASON_IMAGE_CONFLICT) || never_started(view, pod, CC_POD_REASON_ERROR) ||
          never_started(view, pod, CC_POD_REASON_OTHER_PLATFORM) || never_started(view, pod, CC_POD_REASON_DISK_FULL) ||
          never_started(view, pod, CC_POD_REASON_MEMORY_PRESSURE) ||
-         never_started(view, pod, CC_POD_REASON_NOT_LOADED)) &&
+         never_started(view, pod, CC_POD_REASON_NOT_LOADED) ||
+         (never_started(view, pod, CC_POD_REASON_SOURCE_UNAVAILABLE) && op_has_trace_of_guest(view, pod))) &&
         op_edit_decide(view, guest).pod == OP_EDIT_REBUILD)
         return rebuild(view, guest, true, OP_IF_POD_AGREES | OP_IF_POD_UNCHANGED);
     if (view->set->suspend || cc_pod_is_hibernating(pod))

@@ -4,8 +4,10 @@
 
 #include "base/json.h"
 #include "base/text.h"
+#include "full_disk.h"
 #include "meta/keys.h"
 #include "scenarios.h"
+#include "support/node/fake_host_internal.h"
 
 #define NODE_BYTES 24
 #define SLOW_READ_MS 4000
@@ -266,6 +268,66 @@ CC_YIELDS static void boot_refused(struct sim_world *world) {
     story_delete_set(world);
 }
 
+CC_YIELDS static void expect_suspended(struct sim_world *world) {
+    if (!story_await_phase(world, "Suspended", 120000) && is_plain(world))
+        sim_violation(world, "f", "a set whose boot has failed is not suspended");
+}
+
+static void fail_boots(struct fake_host *host) {
+    fake_host_fail_always(host, "vm run", (struct fake_fault){.kind = FAKE_FAIL});
+    fake_host_fail_always(host, "vm clone", (struct fake_fault){.kind = FAKE_FAIL});
+}
+
+CC_YIELDS static void boot_fails(struct sim_world *world) {
+    fail_boots(world->hosts[0]);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    story_suspend(world, true);
+    expect_suspended(world);
+    fake_host_clear_faults(world->hosts[0]);
+    story_suspend(world, false);
+    finish(world);
+}
+
+CC_YIELDS static void boot_lacks_space(struct sim_world *world) {
+    struct fake_host *host = sim_watch_host(world, 0);
+    int64_t free_bytes = host->free_bytes;
+
+    sim_sleep(world, 30000); /* until the agent runs again */
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    host->free_bytes = 1;
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    if (is_plain(world) &&
+        !cc_text_starts_with(sim_annotation(sim_pod(world, "a-0"), CC_KEY_LIFECYCLE_REASON), "DiskFull "))
+        sim_violation(world, "f", "the boot is not refused for space");
+    story_suspend(world, true);
+    expect_suspended(world);
+    host->free_bytes = free_bytes;
+    story_suspend(world, false);
+    finish(world);
+}
+
+/* Another node may have this guest's snapshot, so the suspend waits for the pod until an edit replaces it. */
+CC_YIELDS static void failed_boot_edited(struct sim_world *world) {
+    json_t *patch cc_cleanup(cc_json_decref_p) =
+        json_pack("{s:{s:{s:s}}}", "metadata", "annotations", CC_KEY_EXPECTS_SNAPSHOT, "node-1");
+
+    fail_boots(world->hosts[0]);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    story_await_state(world, "a-0", CC_STATE_FAILED);
+    fake_kube_request(world->api, "PATCH", "/api/v1/namespaces/" SIM_NAMESPACE "/pods/a-0",
+                      "application/merge-patch+json", patch, NULL);
+    story_suspend(world, true);
+    sim_sleep(world, 30000);
+    sim_user_patch_set(world, "a", "{'spec':{'agent':{'image':'other:1'}}}");
+    expect_suspended(world);
+    fake_host_clear_faults(world->hosts[0]);
+    story_delete_set(world);
+}
+
 /* The eviction has saved the guest on its node, and the policy changes before any operator has recorded that. */
 void story_discard_after_save(struct sim_world *world) {
     char node[NODE_BYTES];
@@ -407,6 +469,9 @@ CC_YIELDS static void deferred_boot_drained(struct sim_world *world) {
 
 SIM_SCENARIOS = {
     {"boot-refused", "a set whose network is refused is suspended and resumed", 1, boot_refused},
+    {"boot-fails", "so is one whose VM does not start", 1, boot_fails},
+    {"boot-lacks-space", "and one whose host's disk is full", 1, boot_lacks_space},
+    {"failed-boot-edited", "an edit ends a suspend that waits for a failed boot", 1, failed_boot_edited},
     {"local-boot-deferred-drained", "without a registry, a main that has not booted is drained", 1,
      deferred_boot_drained},
 };

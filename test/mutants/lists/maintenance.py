@@ -131,7 +131,7 @@ MUTANTS = [
         "name": "refused-boot-holds-up-a-suspend",
         "scenario": "boot-refused",
         "why": "a set that has never booted stays Suspending",
-        "edits": [(VK + "ops/source_access.c", "CC_POD_REASON_SOURCE_UNAVAILABLE", "CC_POD_REASON_ERROR")],
+        "edits": [(VK + "ops/create.c", "CC_POD_REASON_SOURCE_UNAVAILABLE", "CC_POD_REASON_ERROR")],
     },
     {
         "name": "refused-boot-reports-a-snapshot",

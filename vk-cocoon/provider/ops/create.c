@@ -276,9 +276,13 @@ static int bring_up(struct vk_op *op, struct cc_err *err) {
         return err->code;
     if (work.is_restore && record_restore(op, err) != 0)
         return err->code;
+    if (vk_bring_up(op, &work, err) == 0)
+        return succeed(op, false);
+    /* There is no snapshot, so a suspend need not wait for this pod. fail() replaces the reason if a VM may run. */
+    if (!work.is_restore && op->pod_reason == CC_POD_REASON_NONE)
+        op->pod_reason = CC_POD_REASON_SOURCE_UNAVAILABLE;
     /* Event CreateBringUpFailed (Warning, Pod): The VM could not be started, because of its image, snapshot or host. */
-    return vk_bring_up(op, &work, err) == 0 ? succeed(op, false)
-                                            : fail(op, "CreateBringUpFailed", work.is_restore, err);
+    return fail(op, "CreateBringUpFailed", work.is_restore, err);
 }
 
 /* --- a VM that is there ------------------------------------------------------------------------------------------- */

@@ -55,7 +55,7 @@ int vk_source_check_image(struct vk_op *op, const char *image, struct cc_err *er
     return 0;
 }
 
-CC_YIELDS static int check_source(struct vk_op *op, enum vk_path path, const char *directory, struct cc_err *err) {
+int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, struct cc_err *err) {
     const struct vk_grants *grants = &op->provider->options.grants;
     const char *namespace = op->entry->namespace;
 
@@ -76,11 +76,4 @@ CC_YIELDS static int check_source(struct vk_op *op, enum vk_path path, const cha
     if (path != VK_PATH_RESTORE && check_reserved(op->spec.image, err) != 0)
         return err->code;
     return path == VK_PATH_FORK ? check_fork(op, err) : 0;
-}
-
-/* A restore is never refused. The reason tells the operator that a suspend need not wait for this pod. */
-int vk_source_check(struct vk_op *op, enum vk_path path, const char *directory, struct cc_err *err) {
-    int rc = check_source(op, path, directory, err);
-
-    return rc == 0 ? 0 : vk_op_fail_for(op, CC_POD_REASON_SOURCE_UNAVAILABLE, rc);
 }

@@ -89,7 +89,8 @@ def lost_data_is_loaded_again(case):
     folder.mkdir()
     (folder / "file").write_text(case.namespace)
     admin.image("load", "./data", "data:1", "-n", case.namespace)
-    scene.boot("demo", scene.publish("app"), mounts=[{"image": "data:1", "mountPath": "/data"}])
+    data = f"{case.cluster.oci_registry}/namespaces/{case.namespace}/data:1"  # a lost short name is looked up on Docker Hub
+    scene.boot("demo", scene.publish("app"), mounts=[{"image": data, "mountPath": "/data"}])
     guests, mounted = case.boot_ids(), case.pods()["demo-0"]["metadata"]["annotations"][VM + "mounted"]
     case.edit(hibernatePolicy="release")
     case.suspend()
@@ -98,7 +99,7 @@ def lost_data_is_loaded_again(case):
         [lost] = stored.rglob(pattern)
         shutil.rmtree(lost)
     case.edit(suspend=False, nodeName=other.name)
-    scene.await_message("demo", "or load the same files as data:1 again")
+    scene.await_message("demo", f"or load the same files as {data} again")
     admin.image("load", "./data", "data:1", "-n", case.namespace)
     case.await_running_on(other)
     case.expect_kept(guests)

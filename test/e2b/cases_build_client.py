@@ -2,6 +2,7 @@
 import asyncio
 import contextlib
 import difflib
+import io
 import json
 import os
 import pathlib
@@ -22,6 +23,7 @@ from cocoon_sandbox._build.builder import Builder
 from cocoon_sandbox._build.context import Context
 from cocoon_sandbox._build.dockerfile import Recipe
 from cocoon_sandbox._build.plan import Image
+from cocoon_sandbox._deadline import Deadline
 from cocoon_sandbox._image_settings import image_settings
 
 import old_releases
@@ -111,6 +113,21 @@ def dockerfiles_are_fuzzed(case):
         with contextlib.suppress(BuildError):
             accepted += bool(Recipe(text[:start] + part + text[start + chance.randrange(4):], {}, context, {}).stages)
     expect("some are accepted, and some refused", 0 < accepted < 500, True)
+
+
+def an_older_state_ends_a_build(case):
+    """As when a guest that was forked from a kept step fails over to a copy from before that step."""
+    for cause, is_refused in (("OlderSnapshot", True), ("VMStopped", False)):
+        objects = mock.Mock(**{"read.return_value": {"status": {"stateLosses": [{"cause": cause}]}}})
+        with mock.patch.multiple("cocoon_sandbox._build.builder", Guest=mock.Mock(), run_tool=mock.AsyncMock()):
+            builder, deadline = Builder(objects), Deadline("build", PATIENCE)
+            builder.mkdir, builder.start = mock.AsyncMock(), mock.AsyncMock()
+            for call in (builder.launch(b"true", deadline), builder.pack("/", io.BytesIO(), 1, deadline)):
+                if is_refused:
+                    raised(BuildError, "an older state", asyncio.run, call)
+                else:
+                    asyncio.run(call)
+        expect(f"a script starts after {cause}", builder.start.called, not is_refused)
 
 
 def settings_are_planned(case):
@@ -416,6 +433,6 @@ def an_old_node_is_refused_before_the_steps(case):
     expect("steps in the log", [line for line in log if line.startswith("[")], [])
 
 
-QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed, settings_are_planned]
+QUICK = [dockerfiles_are_refused_early, dockerfiles_are_fuzzed, an_older_state_ends_a_build, settings_are_planned]
 CASES = [*QUICK, the_client_builds_and_reuses, a_lost_guest_ends_its_build]
 REAL = [builds_equal_buildahs, a_build_keeps_its_server, sandboxes_start_the_dockerfiles_program, an_old_node_is_refused_before_the_steps]

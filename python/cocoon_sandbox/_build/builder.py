@@ -32,6 +32,7 @@ BUILT = "cocoon-build"
 LINES_AT_ONCE = FILE_LINES
 UNFINISHED_SECONDS = 3600  # for which a snapshot stays if its build is abandoned just before the end
 Chunks = Iterator[bytes] | AsyncIterator[bytes]
+_OLDER_STATES = ("OlderSnapshot", "ResumedFromCheckpoint")  # causes in status.stateLosses
 _HEAD = re.compile(r"(absent|new|running|lost|\d{1,3}) (\d{1,9}) (\d{1,12})")
 
 
@@ -111,6 +112,12 @@ class Builder(Programs, Files):
         found: Object = next((agent.get("inputs", {}) for agent in status.get("agents", []) if agent["slot"] == 0), {})
         return Inputs(found.get("images", ""), found.get("variables", ""))
 
+    async def _refuse_older_state(self, deadline: Deadline) -> None:
+        """A failover can take the guest back to a state that lacks some steps. Only a running script would show that."""
+        status = (await offload(lambda: self.objects.read(deadline), deadline)).get("status", {})
+        if any(loss.get("cause") in _OLDER_STATES for loss in status.get("stateLosses", [])):
+            raise BuildError(f"{deadline.what}: the guest was lost, and has resumed from an older state; build again")
+
     async def _records(self) -> list[tuple[str, str]]:
         text = (await self.read(IMAGE_RECORD, user=0, limit=1 << 20)).decode(errors="surrogateescape")
         return [item.partition("=")[::2] for item in text.split("\0")[:-1]]
@@ -155,6 +162,7 @@ class Builder(Programs, Files):
         """`workdir` is the present WORKDIR, if that is known. It is then not created, should a step have deleted it."""
         await self.mkdir(self._directory, user=0)
         self._step = self._step or 0
+        await self._refuse_older_state(deadline)
         try:
             shell = await self.start(["/bin/sh", "-s", self._directory, self._memory, workdir], cwd="/" if workdir else ".", user=0)
         except CommandError as error:
@@ -227,6 +235,7 @@ class Builder(Programs, Files):
                                  "this copy between stages may still take; copy less, or free space in the temporary directory")
             file.write(data)
         await repeating(attempt)
+        await self._refuse_older_state(deadline)
 
     async def capture(self, name: str, deadline: Deadline) -> Object:
         """Removes the log, and takes a snapshot of the guest. It expires, unless the caller removes

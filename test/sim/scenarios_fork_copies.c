@@ -23,6 +23,7 @@
 #define PATIENCE_MS 900000
 #define AWAY_MS 300000
 #define SLOW_MOUNT_MS 2000
+#define SLOW_STEP_MS 1500 /* a save, and a read of the base */
 #define SAVE "snapshot save"
 
 /* Guest n is the main agent of set "gn", and was forked from the snapshot "sn". */
@@ -217,6 +218,29 @@ CC_YIELDS static void story_of_resumed(struct sim_world *world) {
     lose_host_and_end(world, 1, resumed);
 }
 
+CC_YIELDS static int delay_bases(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
+                                 const char *reference, struct cc_err *err) {
+    return op == CC_REGISTRY_GET_MANIFEST && cc_text_equal(reference, CC_TAG_BASE) ? cc_sleep_ms(SLOW_STEP_MS, err) : 0;
+}
+
+CC_YIELDS static void story_far_registry(struct sim_world *world) {
+    begin(world);
+    uint64_t copied = await_copy(world, 0);
+
+    sim_sleep(world, SOON_MS);
+    fake_host_set_latency(host_of(world, 0), SAVE, SLOW_STEP_MS);
+    cc_memory_registry_set_hook(world->store, delay_bases, NULL);
+    struct cc_mono asked = cc_now_mono();
+
+    capture_for(world, 1);
+    expect(world, cc_mono_diff_ms(cc_now_mono(), asked) < 2 * SLOW_STEP_MS, "the base is read during the save");
+    cc_memory_registry_set_hook(world->store, NULL, NULL);
+    start(world, 1);
+    delete_guest(world, 0);
+    expect(world, base_of(world, 1) == copied, "the fork has its source's copy");
+    end(world);
+}
+
 CC_YIELDS static int refuse_mounts(void *ctx CC_UNUSED, enum cc_registry_op op, const char *repository CC_UNUSED,
                                    const char *reference CC_UNUSED, struct cc_err *err) {
     return op == CC_REGISTRY_MOUNT_BLOB ? cc_err_set(err, CC_DENIED, "mounts are not allowed") : 0;
@@ -279,6 +303,7 @@ SIM_SCENARIOS = {
     {"v3-copies-fork-overtaken", "a source is copied between its capture and its fork", 2, story_overtaken},
     {"v3-copies-fork-resumed", "a fork takes over the snapshot that its source has resumed", 2, story_of_resumed},
     {"v3-encrypted-copies-fork", "the same with encryption", 2, story_of_resumed},
+    {"v3-copies-fork-far", "a slow registry does not delay a capture", 2, story_far_registry},
     {"v3-copies-fork-unshared", "the registry does not let a fork share its source's copy", 2, story_unshared},
     {"v3-copies-fork-restart", "the agent restarts around forks", 1, story_restart},
 };

@@ -22,6 +22,7 @@
 #include "provider/monitor/periodic_copies.h"
 #include "provider/ops/environment.h"
 #include "provider/ops/fork_capture.h"
+#include "provider/ops/inherit_base.h"
 #include "provider/ops/live_pod.h"
 #include "provider/ops/push_base.h"
 #include "provider/ops/push_image.h"
@@ -454,10 +455,15 @@ static int capture_locally(struct vk_op *op, const char *tag, bool *ret_is_new, 
     *ret_is_new = op->fork_capture != NULL;
     if (!op->fork_capture)
         return rc;
+    struct cc_fiber *reader = rc == 0 ? vk_heritage_start_read(op) : NULL;
+
     if (rc == 0)
         rc = confirm_request(op, err);
     if (rc == 0)
         rc = vk_capture_save(op, err);
+    if (rc != 0)
+        cc_fiber_cancel(reader);
+    cc_fiber_join(reader);
     if (rc == 0)
         vk_capture_describe(op, vk_capture_name(op), registry_tag(tag), &annotations);
     return vk_fork_capture_finish(op, rc, &annotations, err);

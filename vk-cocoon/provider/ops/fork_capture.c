@@ -8,7 +8,6 @@
 #include "provider/host/space.h"
 #include "provider/host/tenants.h"
 #include "provider/host/vms.h"
-#include "provider/ops/inherit_base.h"
 #include "provider/ops/push_key.h"
 #include "provider/ops/trim.h"
 #include "provider/state/guest_facts.h"
@@ -49,11 +48,9 @@ int vk_fork_capture_prepare(struct vk_op *op, const char *object, const char *ta
         rc = vk_space_admit_save(op->provider, op->entry->vm, VK_SPACE_LOCAL_CAPTURE, &op->space, err);
     if (rc == 0)
         rc = note_key(op, err);
-    if (rc != 0)
-        return rc;
-    op->fork_capture->heritage = vk_heritage_read(op);
-    vk_trim_guest(op->entry);
-    return 0;
+    if (rc == 0)
+        vk_trim_guest(op->entry);
+    return rc;
 }
 
 CC_YIELDS static int commit(struct vk_op *op, const struct cc_strmap *annotations, struct cc_err *err) {

@@ -19,6 +19,7 @@
 #include "oci/snapshot_config.h"
 #include "oci/snapshot_copy.h"
 #include "provider/host/base_writes.h"
+#include "provider/host/fork_captures.h"
 #include "provider/host/own_base.h"
 #include "provider/monitor/heritage.h"
 #include "provider/monitor/periodic_copies.h"
@@ -71,7 +72,8 @@ CC_YIELDS static void read_state(struct vk_op *op, const char *tag, struct vk_he
     heritage->manifest = cc_arena_strndup(&op->arena, text.data, text.len);
 }
 
-json_t *vk_heritage_read(struct vk_op *op) {
+/* A new reference, or NULL if this host makes no copies. */
+CC_YIELDS static json_t *read_heritage(struct vk_op *op) {
     const struct vk_provider_options *options = &op->provider->options;
 
     if (options->copy_interval_ms == 0 || !vk_drafts_are_supported(options->snapshots) || !vk_push_is_incremental(op))
@@ -87,6 +89,17 @@ json_t *vk_heritage_read(struct vk_op *op) {
     if (!*heritage.repository && *origin_of(op))
         read_state(op, CC_TAG_RESUMED_BASE, &heritage);
     return vk_heritage_encode(&heritage);
+}
+
+CC_YIELDS static void note_heritage(void *argument) {
+    struct vk_op *op = argument;
+
+    op->fork_capture->heritage = read_heritage(op);
+}
+
+/* The worker is busy with the capture, so it cannot write a later state meanwhile. */
+struct cc_fiber *vk_heritage_start_read(struct vk_op *op) {
+    return cc_fiber_start(cc_loop_current(), "read heritage", note_heritage, op);
 }
 
 static bool has_heir(const struct vk_op *op) {

@@ -1,8 +1,13 @@
 """make bench, the failover's rows: a host with many guests (BENCH_FAILOVER_GUESTS) is lost, and they resume their periodic
-copies on another. Meanwhile a guest of the same namespace, on a third host, is paused and resumed again and again."""
+copies on another. Meanwhile a guest of the same namespace, on a third host, is paused and resumed again and again.
+
+Real hosts have processors of their own. So the hosts of the failover get half of this machine's, and the control plane
+and the third host share the other half. If the bar is missed although reconciles hardly wait, that half was too busy."""
 import concurrent.futures
+import contextlib
 import os
 import pathlib
+import re
 import statistics
 import sys
 import time
@@ -19,6 +24,23 @@ GUESTS = int(os.environ.get("BENCH_FAILOVER_GUESTS", "200"))
 USUAL_PAUSES = 10
 NAMESPACE = "failover"
 PODS, SETS = f"/api/v1/namespaces/{NAMESPACE}/pods", f"/apis/{SET}v1/namespaces/{NAMESPACE}/cocoonsets"
+PROCESSORS = sorted(os.sched_getaffinity(0))
+
+
+@contextlib.contextmanager
+def on_processors(numbers):
+    """For the processes that are started meanwhile, and all that those start later."""
+    before = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, numbers or before)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
+
+
+def add_busy_host(cluster, **settings):
+    with on_processors(PROCESSORS[len(PROCESSORS) // 2:]):
+        return cluster.add_node(VK_NODE_POOL=NAMESPACE, COCOON_SIM_PROFILE="cocoon-qemu", **settings)
 
 
 def seconds_until(api, suspend):
@@ -43,7 +65,7 @@ def pause(api):
 
 def fill(cluster, api):
     """Returns the host that will be lost, and its guests."""
-    node = cluster.add_node(VK_NODE_POOL=NAMESPACE, COCOON_SIM_PROFILE="cocoon-qemu", VK_COPY_INTERVAL_SECONDS="20")
+    node = add_busy_host(cluster, VK_COPY_INTERVAL_SECONDS="20")
     for number in range(GUESTS):
         api.must("POST", SETS, cocoonset(f"set-{number}", nodePool=NAMESPACE))
     guests = read_guests(await_ready(api, PODS, node, GUESTS))
@@ -60,18 +82,25 @@ def declare_lost(api, node):
     api.merge(path, {"spec": {"taints": [{"key": "node.kubernetes.io/out-of-service", "effect": "NoSchedule"}]}})
 
 
+def queue_totals(cluster):
+    """The number of the operator's reconciles of sets so far, and the seconds that they have waited for a worker."""
+    text = cluster.metrics(None)
+    return [float(re.search(rf'workqueue_queue_duration_seconds_{part}{{[^}}]*"cocoonset"[^}}]*}} (\S+)', text)[1])
+            for part in ("count", "sum")]
+
+
 def measure(cluster):
     api = Api(cluster.dir / "kube")
     api.must("POST", "/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
     wait("the service account", 30, lambda: api.get(f"/api/v1/namespaces/{NAMESPACE}/serviceaccounts/default"))
     lost, before = fill(cluster, api)
     cluster.lose_node(lost)
-    target, third = cluster.add_node(VK_NODE_POOL=NAMESPACE, COCOON_SIM_PROFILE="cocoon-qemu"), cluster.add_node(VK_NODE_POOL="bystander")
+    target, third = add_busy_host(cluster), cluster.add_node(VK_NODE_POOL="bystander")
     api.must("POST", SETS, cocoonset("bystander", nodePool="bystander"))
     await_ready(api, PODS, third, 1)
     usual = statistics.median(pause(api) for _ in range(USUAL_PAUSES))
 
-    begin, pauses = time.monotonic(), []
+    earlier, begin, pauses = queue_totals(cluster), time.monotonic(), []
     declare_lost(api, lost)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         resumed = pool.submit(await_ready, Api(cluster.dir / "kube"), PODS, target, GUESTS)
@@ -84,6 +113,8 @@ def measure(cluster):
     row(f"  the same meanwhile: median of {len(pauses)}", statistics.median(pauses), "s")
     row("  the same meanwhile: longest", max(pauses), "s")
     row("  ratio of the medians", statistics.median(pauses) / usual, "ratio", 2)
+    reconciles, waited = (now - then for now, then in zip(queue_totals(cluster), earlier, strict=True))
+    row("  a reconcile's wait for a worker of the operator: mean", waited / reconciles, "s")
     row("  load average", os.getloadavg()[0], "")
 
 
@@ -92,4 +123,5 @@ if __name__ == "__main__":
     os.environ["COCOON_SIM_MEMORY_MIB"] = "1"  # the daemons are measured here, and transfers in bench_calls
     os.environ.setdefault("COCOON_SIM_TICK_MS", "500")
     os.environ.update(GO_DEFAULTS)
-    run("bench_failover", measure)
+    with on_processors(PROCESSORS[:len(PROCESSORS) // 2]):
+        run("bench_failover", measure)

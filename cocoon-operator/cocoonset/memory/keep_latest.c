@@ -130,6 +130,8 @@ static bool is_of_late_pod(const struct tagged *hibernate, const struct tagged *
 CC_YIELDS static int read_back(struct op_pass *pass, const char *vm_name, const struct tagged *hibernate,
                                bool *ret_is_damaged, struct cc_err *err) {
     struct op_stored borrowed = {.manifest = hibernate->parsed};
+    if (*annotation_of(hibernate, OP_ANNOTATION_UNREAD_FOR))
+        return op_pass_read_back_failover(pass, vm_name, &borrowed, ret_is_damaged, err);
     if (!op_stored_is_unread(&borrowed) || *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM))
         return 0;
     return op_pass_read_back_last(pass, vm_name, hibernate->id.digest, ret_is_damaged, err);

@@ -366,6 +366,48 @@ static void the_state_of_a_suspended_set_is_read_at_once(void *arg CC_UNUSED) {
     end_failover(&t);
 }
 
+/* No node has pulled the copy, so the deletion reads it. */
+static void a_damaged_copy_keeps_the_earlier_latest(void *arg CC_UNUSED) {
+    for (int is_damaged = 0; is_damaged <= 1; is_damaged++) {
+        struct op_test t;
+
+        begin_failover(&t);
+        op_put_tag(&t, VM_M, "latest", IMG);
+        if (is_damaged)
+            damage_config(&t, "old");
+        ck_assert_int_eq(op_pass(&t), 0);
+        op_drop_pod(&t, "demo-0");
+        json_t *set = op_copy(&t, "cocoonsets", "demo");
+
+        cc_json_set_text(api_at(set, "metadata", NULL), "deletionTimestamp", "2026-09-01T09:00:00Z");
+        op_put(&t, set);
+        t.controller->options.discard_retention_s = 0;
+        op_passes(&t, 5);
+        ck_assert_msg(!op_has_tag(&t, VM_M, "hibernate"), "%s", t.err.msg);
+        ck_assert_msg(op_has_event(&t, "SnapshotDamaged") == is_damaged, "%s", t.event_log.data);
+        ck_assert(op_has_tag(&t, VM_M, "latest") && (!is_damaged || op_has_tag(&t, VM_M, "previous")));
+        end_failover(&t);
+    }
+}
+
+/* Clients stop waiting when they see the condition Failed, and the operator may yet find another state. */
+static void a_failed_resume_is_not_final(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_failover(&t);
+    ck_assert(fake_kube_touch(t.api, "cocoonsets", "ns", "demo", "{'status':{'phase':'Running'}}"));
+    ck_assert_int_eq(op_pass(&t), 0);
+    fail_the_resume(&t);
+    op_passes(&t, 3);
+    const json_t *conditions =
+        cc_json_path(fake_kube_get(t.api, "cocoonsets", "ns", "demo"), "status", "conditions", NULL);
+
+    ck_assert_uint_gt(json_array_size(conditions), 0);
+    for (size_t i = 0; i < json_array_size(conditions); i++)
+        ck_assert_str_ne(cc_json_text(json_array_get(conditions, i), "type"), "Failed");
+    end_failover(&t);
+}
+
 static void an_error_page_is_no_absent_base(void *arg CC_UNUSED) {
     struct op_test t;
 
@@ -388,6 +430,8 @@ static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lo
                                         a_damaged_checkpoint_is_skipped_and_kept,
                                         an_intact_state_is_read_once_if_its_pod_fails,
                                         the_state_of_a_suspended_set_is_read_at_once,
+                                        a_damaged_copy_keeps_the_earlier_latest,
+                                        a_failed_resume_is_not_final,
                                         an_error_page_is_no_absent_base};
 
 START_TEST(checkpoints__cases) {

@@ -3,6 +3,8 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "files.h"
+#include "lost_hosts.h"
+#include "pools.h"
 #include "meta/keys.h"
 #include "meta/reboot.h"
 #include "mounts.h"
@@ -123,6 +125,39 @@ CC_YIELDS static void reverted_in_boot(struct sim_world *world) {
     revert_during(world, "vm clone");
 }
 
+CC_YIELDS static void host_lost_after_stop(struct sim_world *world) {
+    resize_until(world, begin(world), "vm hibernate");
+    uint64_t undo = sim_reboots_undo(world, sim_ledger_of_pod(world, "a-0"));
+    size_t host = story_index_of(world, "a-0");
+
+    sim_host_lose(world, host);
+    sim_user_taint_out_of_service(world, sim_host_name(host), true);
+    sim_sleep(world, DOWNLOAD_MS);
+    sim_user_taint_out_of_service(world, sim_host_name(host), false);
+    sim_host_replace(world, host);
+    story_settle(world);
+    expect(world, undo > 0 && guest(world), "the guest has failed over");
+    if (guest(world) && world->options->crash_call == 0) {
+        uint64_t memory = guest(world)->has_booted_disk ? guest(world)->booted_memory : guest(world)->memory;
+
+        expect(world, sim_memory_includes(world, memory, undo), "the failover has resumed the undo");
+    }
+    story_delete_set(world);
+}
+
+CC_YIELDS static void undo_deleted(struct sim_world *world) {
+    resize_until(world, begin(world), "vm hibernate");
+    json_t *before cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    if (json_array_size(before) > 0)
+        sim_user_delete_snapshot(world, sim_text(json_array_get(before, 0), "metadata", "name"));
+    story_settle(world);
+    json_t *after cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    expect(world, shows(world, "Rebooted") && json_array_size(after) == 1, "the save is kept in place of the undo");
+    story_delete_set(world);
+}
+
 CC_YIELDS static void slow_mount(struct sim_world *world) {
     struct fake_host *host = begin(world);
 
@@ -131,6 +166,7 @@ CC_YIELDS static void slow_mount(struct sim_world *world) {
     sim_sleep(world, DOWNLOAD_MS / 4);
     expect(world, shows(world, "Preparing") && fake_host_calls(host, "vm hibernate") == 0,
            "the guest runs during the download");
+    expect(world, cc_text_equal(sim_text(sim_set(world, "a"), "status", "phase"), "Running"), "its set is Running");
     sim_user_edit_mounts(world, "a", ONE_MOUNT);
     expect_cancelled(world);
     expect(world, fake_host_calls(host, "vm hibernate") == 0, "the guest was never stopped");
@@ -172,7 +208,33 @@ CC_YIELDS static void edited_during_first_download(struct sim_world *world) {
     story_delete_set(world);
 }
 
+static bool has_failed(const struct sim_world *world) {
+    return cc_text_equal(sim_annotation(sim_pod(world, "a-0"), CC_KEY_LIFECYCLE_STATE), "failed");
+}
+
+/* The node has ended its wait, and the operator has not replaced the pod yet. */
+CC_YIELDS static void reverted_during_first_download(struct sim_world *world) {
+    struct fake_host *host = world->hosts[0];
+
+    fake_host_set_latency(host, "image import", DOWNLOAD_MS);
+    create(world);
+    sim_sleep(world, SLOW_MS);
+    resize(world, true);
+    for (int ms = 0; ms < SLOW_MS && !has_failed(world); ms++)
+        sim_sleep(world, 1);
+    expect(world, has_failed(world), "the node has ended its wait");
+    resize(world, false);
+    fake_host_set_latency(host, "image import", 0);
+    story_settle(world);
+    expect(world, guest(world) && fake_host_calls(host, "vm hibernate") == 0, "the guest boots all the same");
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"disk-boot-reverted-first", "an edit is reverted while the first image is downloaded", 1,
+     reverted_during_first_download},
+    {"disk-boot-host-lost", "the host is lost between the stop and the save", 2, host_lost_after_stop},
+    {"disk-boot-undo-deleted", "the undo is deleted before the boot", 1, undo_deleted},
     {"disk-boot-unneeded", "the size is edited while the first image is downloaded", 1, edited_during_first_download},
     {"disk-boot-stops", "a resize takes the undo, stops the command, and boots its last write", 1, stops_in_order},
     {"disk-boot-four-times", "a hung guest is rebooted four times", 1, rebooted_four_times},

@@ -41,6 +41,7 @@ print(*database.execute("pragma integrity_check").fetchone(), *database.execute(
 # It has /value only in its memory, and needs two seconds to write it.
 LAST_WRITE = """trap 'sleep 2; echo $value >> /last; exit' TERM; echo $$ > /pid
 while :; do [ ! -e /value ] || { read value < /value; rm /value; }; sleep 0.1; done"""
+SLOW_END = "trap 'sleep 5; echo end >> /lines; exit' TERM; echo start >> /lines; while :; do sleep 0.1; done"
 
 
 def size(box):
@@ -206,6 +207,34 @@ def command_of_0_8_keeps_its_last_write(case):
         expect_last_writes(case, box)
 
 
+def reverted_edit_starts_the_command_again(case):
+    def resize(memory):
+        resources = {kind: {"memory": memory} for kind in ("limits", "requests")}
+        user.kubectl("patch", "cocoonset", box.name, "--type=merge", "-p", json.dumps({"spec": {"agent": {"resources": resources}}}))
+
+    def await_lines(*lines):
+        wait(f"the lines {lines}", PATIENCE, lambda: tuple(box.shell("cat /lines").text.split()) == lines, 0.5)
+
+    with booted(case) as (user, box):
+        for key in ("prepare-request", "prepare-result", "boot-pending", "outdated"):
+            status, _, errors = user.run("kubectl", "annotate", "pod", box.pod_name, f"{VM}{key}=true")
+            expect(f"whether a user is refused {key} ({errors})", (status, key in errors), (1, True))
+        case.edit(box.name, agent={"command": ["sh", "-c", SLOW_END]})
+        await_lines("start")
+        before = boot_id(box)
+        resize("1Gi")
+        wait("the stop", PATIENCE, lambda: any(pod["metadata"]["annotations"].get(VM + "hibernate") == "true" and not is_ready(pod)
+                                               for pod in case.pod_history.versions(box.pod_name)), 0.05)
+        resize("512Mi")
+        wait("the end", PATIENCE, lambda: case.cocoonset(box.name)["status"]["reboot"]["reason"] == "Interrupted", 0.5)
+        await_lines("start", "end", "start")
+        expect("the guest, and losses", (boot_id(box), size(box), case.losses()), (before, SMALL, {}))
+
+        status, output, errors = user.run("kubectl", "cocoon", "reboot", box.name, "--memory=1Gi")
+        expect(f"the plugin's result ({errors})", (status, output.split()[-1:], "power cut" in errors), (0, ["rebooted"], False))
+        await_lines("start", "end", "start", "end", "start")
+
+
 def redis_keeps_its_last_write(case):
     def ask(*words):
         wait("Redis responds", PATIENCE, lambda: box.run(["redis-cli", "ping"]).text == "PONG\n", 0.5)
@@ -306,4 +335,4 @@ if __name__ == "__main__":
                             node_is_killed_at_each_step, grows_by_an_edit, edits_that_keep_the_guest, paused_claim_keeps_its_last_file,
                             wedged_guest_boots_as_after_a_power_cut, stranded_snapshot_gives_back_its_files,
                             command_keeps_its_last_write, command_of_0_8_keeps_its_last_write, redis_keeps_its_last_write,
-                            guest_of_0_6_gets_no_larger_disk], cluster_class=Cluster))
+                            reverted_edit_starts_the_command_again, guest_of_0_6_gets_no_larger_disk], cluster_class=Cluster))

@@ -165,7 +165,7 @@ static uint64_t guest_memory(const struct fake_vm *vm) {
 static void look_at_policy(struct sim_daemon *daemon, const struct sim_vm *vm, const struct fake_vm *live) {
     struct sim_world *world = daemon->world;
     const char *policy = sim_annotation(sim_pod(world, vm->pod), CC_KEY_SNAPSHOT_POLICY);
-    bool is_wanted = is_kept_by_policy(policy, vm);
+    bool is_wanted = is_kept_by_policy(policy, vm) && !sim_saves_is_waived(world, vm);
 
     if (world->has_registry && is_wanted && !vm->is_down_late &&
         sim_ledger_latest_value(world, vm->name) < guest_memory(live) &&

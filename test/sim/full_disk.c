@@ -1,5 +1,6 @@
 #include "full_disk.h"
 
+#include "base/text.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
@@ -82,6 +83,13 @@ struct fake_host *sim_watch_host(struct sim_world *world, size_t node) {
     world->hosts[node]->free_bytes = DISK_BYTES;
     sim_daemon_kill(&world->nodes[node], "to watch its disk");
     return world->hosts[node];
+}
+
+bool sim_disk_is_full(const struct sim_world *world, const char *node_name) {
+    for (size_t i = 0; i < world->node_count; i++)
+        if (cc_text_equal(world->nodes[i].name, node_name))
+            return world->hosts[i]->free_bytes == LOW_BYTES;
+    return false;
 }
 
 static void fill(struct fake_host *host, struct fake_vm *vm) {
@@ -205,3 +213,25 @@ void story_space_admits(struct sim_world *world) {
     host->free_bytes = DISK_BYTES;
     story_delete_set(world);
 }
+
+/* The pod keeps the policy `always` while it terminates. */
+CC_YIELDS static void save_waived(struct sim_world *world) {
+    struct fake_host *host = sim_watch_host(world, 0);
+
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    if (world->is_failed)
+        return;
+    host->free_bytes = LOW_BYTES;
+    sim_user_delete_set(world, "a");
+    expect_not_begun(world, LOW_BYTES, "vm rm");
+    sim_user_patch_set(world, "a", "{'spec':{'snapshotPolicy':'never'}}");
+    sim_sleep(world, 15 * NOTICE_MS);
+    if (!world->is_failed && world->options->crash_call == 0 && host->vms)
+        sim_violation(world, "f", "a guest whose save does not fit stays although its set keeps nothing");
+    settle_with(world, DISK_BYTES);
+}
+
+SIM_SCENARIOS = {
+    {"full-disk-save-waived", "a deleted guest whose save does not fit stays until its policy is never", 1,
+     save_waived},
+};

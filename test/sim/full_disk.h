@@ -10,6 +10,8 @@
 struct vk_disk_space sim_disk_space_port(struct sim_daemon *daemon);
 /* Gives the host an empty disk, and restarts its agent with the port that measures that disk. */
 struct fake_host *sim_watch_host(struct sim_world *world, size_t node);
+/* Whether no save fits on the host of that Node. */
+bool sim_disk_is_full(const struct sim_world *world, const char *node_name);
 /* A fiber of the world. In some runs, and while faults are on, one host's disk fills up and is freed in turns. */
 CC_YIELDS void sim_full_disk_run(void *arg);
 

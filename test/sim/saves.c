@@ -6,6 +6,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "full_disk.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "pools.h"
@@ -18,6 +19,7 @@
 struct sim_saves {
     char set_uid[40];
     char exempt_pod[40];             /* the UID of a terminating pod that an exemption has applied to */
+    char waived_pod[40];             /* the same for sim_saves_is_waived */
     char shown_id[32], shown_by[40]; /* the last VM that a pod has shown to its users, and the UID of that pod */
     uint64_t owed[OWED_MAX];
     size_t count;
@@ -53,6 +55,20 @@ static bool is_pod_exempt(const json_t *set, const json_t *pod) {
            *sim_annotation(pod, CC_KEY_DISCARD_SNAPSHOT);
 }
 
+static bool is_waived_now(const struct sim_world *world, const struct sim_vm *vm) {
+    const json_t *pod = sim_pod(world, vm->pod);
+
+    return sim_is_deleting(pod) && sim_disk_is_full(world, sim_text(pod, "spec", "nodeName")) &&
+           cc_text_equal(sim_text(sim_set(world, vm->set), "spec", "snapshotPolicy"), "never");
+}
+
+bool sim_saves_is_waived(const struct sim_world *world, const struct sim_vm *vm) {
+    const json_t *pod = sim_pod(world, vm->pod);
+
+    return is_waived_now(world, vm) ||
+           (pod && vm->saves && cc_text_equal(vm->saves->waived_pod, sim_text(pod, "metadata", "uid")));
+}
+
 /* A node decides some time before it removes the VM, so an exemption that its user takes back still counts. */
 void sim_saves_observe(struct sim_world *world) {
     for (struct sim_vm *vm = world->vms; vm; vm = vm->next) {
@@ -65,6 +81,8 @@ void sim_saves_observe(struct sim_world *world) {
         snprintf(saves->set_uid, sizeof saves->set_uid, "%s", sim_text(set, "metadata", "uid"));
         if (sim_is_deleting(pod) && (is_exempt || is_pod_exempt(set, pod)))
             snprintf(saves->exempt_pod, sizeof saves->exempt_pod, "%s", sim_text(pod, "metadata", "uid"));
+        if (is_waived_now(world, vm))
+            snprintf(saves->waived_pod, sizeof saves->waived_pod, "%s", sim_text(pod, "metadata", "uid"));
         if (!*sim_annotation(pod, CC_KEY_VM_ID))
             continue;
         snprintf(saves->shown_id, sizeof saves->shown_id, "%s", sim_annotation(pod, CC_KEY_VM_ID));

@@ -7,6 +7,9 @@
 
 /* Follows what the users give up. Call it after each change of the API server. */
 void sim_saves_observe(struct sim_world *world);
+/* Whether the set has had `snapshotPolicy: never` while the guest's terminating pod was on a full disk. That is how a
+ * user deletes a guest whose save does not fit, although the pod keeps its policy (docs/reference/capacity.md). */
+bool sim_saves_is_waived(const struct sim_world *world, const struct sim_vm *vm);
 /* A node is about to remove that VM of the guest, which is no stray. */
 void sim_saves_check_remove(struct sim_daemon *node, struct sim_vm *vm, const struct fake_vm *live);
 /* A VM of the guest has come up with that memory, and so takes over from the saves that it includes. */

@@ -13,6 +13,12 @@ MUTANTS = [
                    "space->baseline_bytes > -allowance)")],
     },
     {
+        "name": "full-disk-waives-every-save",
+        "scenario": "full-disk-save-waived",
+        "why": "a deleted guest whose save does not fit is removed although its set wants it kept",
+        "edits": [(VK + "ops/delete.c", 'object && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");', "object != NULL;")],
+    },
+    {
         "name": "full-disk-never-unpauses",
         "scenario": "writer-paused",
         "why": "a guest stays frozen after space has returned",

@@ -75,6 +75,20 @@ CC_YIELDS static void end_resumed(struct sim_world *world, uint64_t memory) {
     story_delete_set(world);
 }
 
+/* The next operator dies too, after it has recorded the eviction and before it gives the set a phase. */
+CC_YIELDS static void interrupt_record(struct sim_world *world) {
+    fake_kube_fail(world->api,
+                   &(struct fake_kube_fault){.kind = FAKE_KUBE_HANG_AFTER, .method = "PATCH", .path = "/pods/a-0"});
+    for (int64_t ms = 0; ms < OUTAGE_MS && !*sim_annotation(sim_pod(world, "a-0"), CC_KEY_EVICTION_RECORDED);
+         ms += POLL_MS)
+        sim_sleep(world, POLL_MS);
+    world->operators[0].restart_ms = AWAY_MS / 10;
+    sim_daemon_kill(&world->operators[0], "again");
+    fake_kube_heal(world->api);
+    expect(world, !cc_json_path(sim_set(world, "a"), "status", "phase", NULL), "the set still has no phase");
+    sim_sleep(world, AWAY_MS);
+}
+
 /* The base is the drain's pre-copy, and the pod goes with its Node. */
 CC_YIELDS static void evicted(struct sim_world *world) {
     size_t host = boot_unseen(world);
@@ -85,7 +99,7 @@ CC_YIELDS static void evicted(struct sim_world *world) {
 
     fake_host_set_latency(world->hosts[host], "vm hibernate", 0);
     sim_host_lose(world, host);
-    sim_sleep(world, OUTAGE_MS);
+    interrupt_record(world);
     expect(world, !loss_of(world), "no loss is reported while the host may return");
     sim_user_delete_node(world, world->nodes[host].name);
     sim_sleep(world, AWAY_MS);

@@ -20,12 +20,15 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     struct kc_app *app = change->app;
     const struct origin *origin = (const struct origin *)change->ctx;
     json_t *object cc_cleanup(cc_json_decref_p) = kc_fork_manifest(app, &origin->source, change->name);
-
-    change->outcome = cc_arena_printf(
-        &app->arena, "CocoonSet %s is still starting. To remove it, run `kubectl cocoon delete -n %s %s`.",
-        change->name, app->namespace, change->name);
     int rc = kc_sandbox_create(change, &cc_cocoonset_resource, object, err);
 
+    /* Without a response, a set with that name may be an earlier one, so no deletion is advised. */
+    change->outcome =
+        rc != 0 ? cc_arena_printf(&app->arena, "`kubectl cocoon list -n %s` shows the sandbox %s.", app->namespace,
+                                  change->name)
+                : cc_arena_printf(&app->arena,
+                                  "CocoonSet %s is still starting. To remove it, run `kubectl cocoon delete -n %s %s`.",
+                                  change->name, app->namespace, change->name);
     *origin->may_have_forks |= rc != CC_EXISTS && rc != CC_DENIED && rc != CC_INVALID;
     change->result = cc_arena_printf(&app->arena, "%s from %s", app->arguments.wait ? "started" : "created",
                                      app->arguments.names[0]);

@@ -70,12 +70,15 @@ int kc_snapshot_create(struct kc_change *change, bool is_for_fork, struct cc_err
     if (arguments->ttl_s > 0)
         cc_json_set_int(cc_json_member(object, "spec"), "ttlSecondsAfterFinished", arguments->ttl_s);
     change->result = arguments->wait ? "is ready to use" : "is being taken";
-    change->outcome =
-        cc_arena_printf(&app->arena,
-                        "CocoonSnapshot %s is still being taken, and may include what the guest does from "
-                        "now on. To cancel it, run `kubectl cocoon delete -n %s snapshot/%s`.",
-                        change->name, app->namespace, change->name);
     rc = cc_kube_create(&app->kube, &ref, object, &change->object, err);
+    /* Without a response, a snapshot with that name may be an earlier one, so no deletion is advised. */
+    change->outcome =
+        rc != 0 ? cc_arena_printf(&app->arena, "`kubectl cocoon snapshots -n %s` shows the snapshot %s.",
+                                  app->namespace, change->name)
+                : cc_arena_printf(&app->arena,
+                                  "CocoonSnapshot %s is still being taken, and may include what the guest does from "
+                                  "now on. To cancel it, run `kubectl cocoon delete -n %s snapshot/%s`.",
+                                  change->name, app->namespace, change->name);
     if (rc == CC_EXISTS)
         return cc_err_set(err, CC_EXISTS, "CocoonSnapshot %s already exists; give another name, or delete it first",
                           change->name);

@@ -365,6 +365,17 @@ START_TEST(delete__promises_only_the_save_of_this_set) {
 }
 END_TEST
 
+/* The name is taken, and the response that says so is lost. */
+START_TEST(advice__deletes_nothing_after_a_lost_response) {
+    put("CocoonSet", "old", "", "'spec':{'agent':{'image':'i'}}");
+    put_snapshot("own", "");
+    fake_kube_fail(the.kube, &(struct fake_kube_fault){.method = "POST", .count = -1, .status = 503});
+    ck_assert_int_ne(run(_i ? "fork own old" : "snapshot dev own"), 0);
+    ck_assert_msg(cc_text_contains(the.progress, "may have reached the cluster"), "%s", the.err.msg);
+    ck_assert_msg(!cc_text_contains(the.progress, "delete"), "%s", the.progress);
+}
+END_TEST
+
 START_TEST(delete__refuses_a_blank_selector) {
     char *const argv[] = {(char[]){"kubectl-cocoon"}, (char[]){"delete"}, (char[]){"-l  "}};
 
@@ -424,6 +435,7 @@ int main(void) {
     tcase_add_test(tests, builds__a_fork_prefers_the_sandbox_of_that_name);
     tcase_add_test(tests, delete__names_the_snapshots_that_go);
     tcase_add_loop_test(tests, delete__promises_only_the_save_of_this_set, 0, 2);
+    tcase_add_loop_test(tests, advice__deletes_nothing_after_a_lost_response, 0, 2);
     tcase_add_test(tests, delete__keeps_a_build_until_its_last_name_goes);
     tcase_add_loop_test(tests, delete__reaches_only_what_it_names, 0, CC_ARRAY_LENGTH(SELECTIONS));
     tcase_add_test(tests, delete__refuses_a_blank_selector);

@@ -1,10 +1,13 @@
 /* A tag that has a record expires, unless anything speaks against that. */
 #include "op_harness.h"
 
+#include <string.h>
+
 #include "cocoonset/pass/pass.h"
 #include "oci/media_types.h"
 #include "oci/snapshot_copy.h"
 #include "retention/collector.h"
+#include "store/copies.h"
 
 #define RETENTION_S 600
 #define OWN_KIND(kind) "{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'" kind "',"
@@ -227,7 +230,30 @@ static void an_undo_expires_beside_its_set(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
+/* As the manual advises. The sweep records such a tag again and again, so deleting the record would not keep it. */
+static void a_record_without_its_label_keeps_the_tag(void *arg CC_UNUSED) {
+    static const char tag[] = "discarded-0123456789";
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct op_test t;
+
+    op_test_begin(&t, true);
+    put_owned(&t, tag, "here");
+    ck_assert_int_eq(op_stored_read(&t.registry, VM_M, tag, &stored, &t.err), 0);
+    char *name cc_cleanup(cc_free_p) = cc_xasprintf("%s-%.32s", tag, stored.digest + strlen("sha256:"));
+
+    for (int sweep = 0; sweep < 2; sweep++) {
+        ck_assert_int_eq(op_retention_record(&policy, &t.kube, &t.registry, "ns/demo", VM_M, tag, RETENTION_S, &t.err),
+                         0);
+        ck_assert(sweep > 0 || fake_kube_touch(t.api, "configmaps", "system", name,
+                                               "{'metadata':{'labels':{'" OP_KEY_RETAINED "':null}}}"));
+        ck_assert_int_eq(cc_sleep_ms(RETENTION_S * 1000, NULL), 0);
+        collect_undo(&t, true);
+    }
+    op_test_end(&t);
+}
+
 static const cc_fiber_fn cases[] = {an_undo_expires_beside_its_set,
+                                    a_record_without_its_label_keeps_the_tag,
                                     kept_tags_expire_too,
                                     expires_on_time,
                                     stays_while_it_is_needed,

@@ -20,6 +20,7 @@ struct op_snapshot_plan {
     const char *supersedes, *guest, *node_epoch;
     bool is_dry_run;
     bool is_of_earlier_set; /* so it does not get this set's CC_KEY_SET_UID */
+    bool lacks_guest;       /* CC_KEY_GUEST_UNSAVED */
 };
 /* The object, with the set or the first member as its source. New reference. */
 json_t *op_snapshot_plan_encode(const struct op_snapshot_plan *plan, const char *set_name, bool is_of_set);

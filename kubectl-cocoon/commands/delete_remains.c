@@ -50,11 +50,12 @@ const char *kc_remains_predict(struct kc_app *app, const struct kc_target *targe
     return name_losses(app, target, before, &(struct cc_strlist){0});
 }
 
-/* The policy proves nothing: the guest may never have run, and :latest may be an earlier set's. */
+/* The policy proves nothing: the guest may never have run, and :latest may be an earlier set's or pod's. */
 static bool proves_save(const struct cc_cocoonsnapshot *snapshot, const struct kc_target *target) {
     const struct cc_kept kept = cc_kept_of_snapshot(snapshot);
 
     return cc_text_equal(kept.reason, CC_KIND_DELETED) && cc_text_equal(kept.owner, target->set_uid) &&
+           !cc_strmap_has(&snapshot->base.meta.annotations, CC_KEY_GUEST_UNSAVED) &&
            !cc_text_equal(snapshot->status.phase, CC_SNAPSHOT_FAILED);
 }
 

@@ -5,6 +5,9 @@
 #include "api/cocoonsnapshot.h"
 
 #define CC_KEPT_REBOOTS_MAX 3
+/* "true" on a deleted set's CocoonSnapshot if a running guest was not saved, as on a dead host. It then lacks that
+ * guest, or has an earlier one in its place. Only messages depend on it. */
+#define CC_KEY_GUEST_UNSAVED "cocoonset.cocoonstack.io/guest-unsaved"
 
 /* Strings are borrowed. */
 struct cc_kept {

@@ -8,8 +8,10 @@ import sys
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from cases import IMAGE, PATIENCE, SET, TOOLBOX_IMAGE, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import enter_namespace, wait
+from host import write_conflists
 from tenants import SYSTEM, TenantCluster, User, render
 from test_deleted_sets import delete, plugin
+from test_lost_hosts import add_host, powered_off
 from test_named_snapshots import await_event, await_restore, await_snapshot, cocoonsnapshot, fill_quota, snapshots
 
 
@@ -194,6 +196,39 @@ def delete_promises_only_its_own_save(case):
     expect("the advice for a guest that never ran", follow(user, plugin(user, "delete", "demo")), [])
 
 
+def delete_promises_no_earlier_guest(case):
+    """:latest has the guest of the first pod, and that of the second is lost with its host."""
+    node = add_host(case)
+    user = User(case.cluster, case.namespace)
+    case.start(cocoonset(snapshotPolicy="always"))
+    case.watch.ignore(case.vm_name())
+    edit_image(case, TOOLBOX_IMAGE)
+    wait("the second guest is listed", PATIENCE, lambda: case.cocoonset()["status"]["guests"][0]["podUID"] == case.uids()["demo-0"], 0.2)
+    case.kubectl("cordon", node.name)
+    with powered_off(case, node):
+        case.kubectl("delete", "pod", "demo-0", "--force", "--grace-period=0")
+        message = plugin(user, "delete", "demo")
+    expect("snapshots of the deletion", len(snapshots(case, "deleted")), 1)
+    expect_in("the result", "no snapshot confirms that its guest was saved", message)
+
+
+def starting_over_leaves_an_undo(case):
+    """No host has the network of the edit, so the guest cannot resume."""
+    write_conflists(case.add_node(VK_ALLOWED_NETWORKS="missing").root)
+    user = User(case.cluster, case.namespace)
+    first = case.start(cocoonset(snapshotPolicy="until-deleted"))["demo-0"]
+    case.watch.ignore(case.vm_name())
+    case.edit(agent={"network": "missing"})
+    expect("the advice", [words[1] for words in follow(user, case.await_warning("RestoreFailed"))], ["annotate"])
+    [name] = wait("the undo", PATIENCE, lambda: snapshots(case, "discarded"), 0.2)
+    await_snapshot(case, name)
+    case.edit(agent={"network": None})
+    case.await_running()
+    expect("whether the new VM has the old guest", case.boot_ids()["demo-0"] == first, False)
+    plugin(user, "restore", "demo", name)
+    expect("the guest that came back", case.boot_ids()["demo-0"], first)
+
+
 def refuse_snapshots(case):
     """By default a policy responds with 422."""
     base, metadata = "/apis/admissionregistration.k8s.io/v1", {"name": case.namespace}
@@ -249,5 +284,6 @@ if __name__ == "__main__":
     sys.exit(run_suites(Suite([deleted_pod_comes_back, fork_has_the_earlier_program, fork_has_the_hibernated_program,
                                fork_has_the_applied_size, fork_of_a_removed_toolbox, operators_tag_goes_with_the_sandbox,
                                advice_keeps_the_undo, undone_edit_names_both_guests, delete_promises_only_its_own_save,
+                               delete_promises_no_earlier_guest, starting_over_leaves_an_undo,
                                main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing],
                               [refused_snapshots_leave_tags_that_expire], cluster_class=TenantCluster)))

@@ -4,6 +4,8 @@
 #include "cocoonset/memory/keep.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/keys.h"
+#include "meta/pending_save.h"
+#include "meta/position.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "oci/kept_tags.h"
@@ -14,7 +16,8 @@ enum saver { SAVER_UNKNOWN, SAVER_THIS_SET, SAVER_EARLIER_SET, SAVER_STRANGER };
 
 struct latest {
     enum saver saver;
-    const char *digest; /* in the pass's arena */
+    const char *digest, *vm_id;  /* in the pass's arena */
+    struct cc_position position; /* empty for a copy, and for the save of an older node */
 };
 
 /* A set's token is random, and comes back only with a backup of that set. */
@@ -24,11 +27,13 @@ CC_YIELDS static int read_latest(struct op_pass *pass, const char *vm_name, cons
     struct cc_snapshot_owner user = op_pass_owner(pass);
     int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
 
-    *ret = (struct latest){SAVER_UNKNOWN, cc_arena_strdup(&pass->arena, stored.digest)};
+    *ret = (struct latest){SAVER_UNKNOWN, .digest = cc_arena_strdup(&pass->arena, stored.digest)};
     if (rc != 0 || !stored.manifest)
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     const char *token = op_stored_annotation(&stored, CC_ANNOTATION_OWNER_TOKEN);
 
+    ret->vm_id = cc_arena_strdup(&pass->arena, op_stored_annotation(&stored, CC_ANNOTATION_VM_ID));
+    ret->position = cc_position_of_manifest(&stored.manifest->annotations);
     if (op_stored_refusal(&stored, &user, &pass->arena))
         ret->saver = SAVER_STRANGER;
     else if (*op_stored_annotation(&stored, CC_ANNOTATION_OWNER_CLUSTER) && !cc_text_is_empty(user.tokens))
@@ -66,7 +71,22 @@ static const struct cc_cocoonsnapshot *find_copy(const struct op_pass *pass, con
 struct tags {
     struct cc_snapshot_member *members;
     size_t count;
+    bool lacks_guest;
 };
+
+/* A node also writes `:latest` when a single pod is deleted, so the set's own may be of an earlier guest. */
+static bool lacks_guest(const struct op_pass *pass, const char *pod_name, const struct latest *latest) {
+    const struct cc_cocoonset_status *status = &pass->set->status;
+    const struct op_guests listed = {status->guests, status->guest_count, 0};
+    const struct cc_guest_status *guest = op_guests_find(&listed, pod_name);
+    const struct cc_loss_status *loss = op_loss_find(status->losses, status->loss_count, pod_name);
+    const char *saved = latest->position.pod_uid;
+
+    /* Once its loss is reported, the slot's last guest is no longer listed. */
+    if (!guest)
+        return loss && !cc_text_equal(loss->vm_id, latest->vm_id);
+    return !guest->hibernated && (latest->saver != SAVER_THIS_SET || (*saved && !cc_text_equal(saved, guest->pod_uid)));
+}
 
 /* Where a node has put the earlier set's `:latest` that it replaced. */
 static const char *tag_of_node(struct op_pass *pass) {
@@ -80,7 +100,7 @@ CC_YIELDS static int find_tags(struct op_pass *pass, enum saver saver, struct ta
 
     if (op_memory_is_on(pass) && pass->set->has_spec)
         op_managed_slots(pass->set, &pass->arena, &slots);
-    *ret = (struct tags){CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, slots.count + 1), 0};
+    *ret = (struct tags){CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, slots.count + 1), .count = 0};
     for (size_t i = 0; i < slots.count && ret->count < CC_SNAPSHOT_MEMBERS_MAX && rc == 0; i++) {
         const char *vm_name = op_pass_vm_name(pass, slots.items[i]);
         struct latest latest = {0};
@@ -91,6 +111,7 @@ CC_YIELDS static int find_tags(struct op_pass *pass, enum saver saver, struct ta
         rc = read_latest(pass, vm_name, CC_TAG_LATEST, &latest, err);
         if (rc == 0 && saver == SAVER_EARLIER_SET && latest.saver == SAVER_THIS_SET)
             rc = read_latest(pass, vm_name, tag_of_node(pass), &latest, err);
+        ret->lacks_guest |= lacks_guest(pass, slots.items[i], &latest);
         if (latest.saver != saver)
             continue;
         struct cc_snapshot_member *member = &ret->members[ret->count++];
@@ -113,7 +134,7 @@ static void wait_for_copy(struct op_pass *pass, bool *ret_is_done) {
 
 CC_YIELDS static int copy_earlier(struct op_pass *pass, struct tags tags, bool *ret_is_done, struct cc_err *err) {
     struct cc_wall until = pass->set->base.meta.deletion;
-    struct tags uncopied = {CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, tags.count + 1), 0};
+    struct tags uncopied = {CC_ARENA_ARRAY(&pass->arena, struct cc_snapshot_member, tags.count + 1), .count = 0};
     struct op_kept kept = {.state = OP_KEPT};
     int rc = 0;
 
@@ -169,7 +190,9 @@ int op_keep_own_latest(struct op_pass *pass, bool *ret_is_done, struct cc_err *e
     *ret_is_done = true;
     if (rc != 0 || tags.count == 0)
         return rc;
-    rc = op_keep(pass, (struct op_keep){OP_KEEP_DELETED, tags.members, .count = tags.count}, &kept, err);
+    rc = op_keep(pass,
+                 (struct op_keep){OP_KEEP_DELETED, tags.members, .count = tags.count, .lacks_guest = tags.lacks_guest},
+                 &kept, err);
     if (rc != 0)
         return cc_err_wrap(err, "create the CocoonSnapshot of :latest");
     if (kept.state == OP_KEPT_REFUSED)

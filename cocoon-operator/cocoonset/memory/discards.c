@@ -81,7 +81,7 @@ CC_YIELDS static int hand_over(struct op_pass *pass, const struct cc_guest_statu
     rc = op_keep(pass,
                  (struct op_keep){OP_KEEP_REMOVED, &member, 1,
                                   op_advice_fits_size(pass, pod_name, guest->size) ? &size : NULL,
-                                  describe_age(pass, &stored)},
+                                  .remark = describe_age(pass, &stored)},
                  &kept, err);
     if (rc == 0 && kept.state == OP_KEPT)
         cc_strmap_set(&pass->discard_notes, &pass->arena, pod_name,

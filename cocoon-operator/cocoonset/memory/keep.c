@@ -37,7 +37,8 @@ static struct op_snapshot_plan plan_of(struct op_pass *pass, const struct op_kee
                                     .count = request->count,
                                     .ttl_s = pass->controller->options.discard_retention_s,
                                     .is_dry_run = request->reason == OP_KEEP_TRIAL,
-                                    .is_of_earlier_set = request->reason == OP_KEEP_EARLIER};
+                                    .is_of_earlier_set = request->reason == OP_KEEP_EARLIER,
+                                    .lacks_guest = request->lacks_guest};
 
     plan.name = request->reason > OP_KEEP_DISPLACED
                     ? name_of_copies(pass, &plan)

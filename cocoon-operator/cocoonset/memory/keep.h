@@ -32,6 +32,7 @@ struct op_keep {
     size_t count;
     const struct cc_guest_size *size; /* for op_advice_for_snapshot */
     const char *remark;               /* precedes the advice; NULL = none */
+    bool lacks_guest;                 /* CC_KEY_GUEST_UNSAVED */
 };
 /* Valid until the reconcile ends. */
 struct op_kept {

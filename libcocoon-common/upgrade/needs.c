@@ -40,7 +40,10 @@ static const char *name_of(struct cc_upgrade_need need, struct cc_arena *arena) 
 static void add(struct cc_upgrade_needs *needs, struct cc_upgrade_need need) {
     struct cc_arena scratch cc_cleanup(cc_arena_done) = {0};
     struct cc_arena *arena = &needs->arena;
-    const char *name = need.repository && need.tag ? name_of(need, &scratch) : "";
+
+    if (!need.repository || !need.tag)
+        return;
+    const char *name = name_of(need, &scratch);
 
     if (!cc_ref_is_relative(name) || strlen(need.repository) > REPOSITORY_BYTES_MAX || cc_json_bool(needs->seen, name))
         return;

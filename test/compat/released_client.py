@@ -21,8 +21,9 @@ SUITES = ("features", "faults", "forks")  # test/integration/client_*.py
 FROM_WORKING_TREE = ("build", "charts", "packaging", "python", "hack/python-blocking", ".git")
 # Assertions that the next release changes on purpose, with their replacements. Each needs its entry in the changelog.
 CORRECTED = {"0.8.0": {
-    # These cases need a cluster before 0.8.0.
-    "client_features.py": [(", cluster_without_the_default_policy]", "]")],
+    # The first case needs a cluster before 0.8.0. The operator writes a fork's end, and spells the same time with Z.
+    "client_features.py": [(", cluster_without_the_default_policy]", "]"),
+                           ('"shutdownTime": (now + hour).isoformat()', '"shutdownTime": f"{now + hour:%FT%TZ}"')],
     # The operator now derives a copy's spec and judges failures. These read the client's private code for that.
     "client_cases.py": [('expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(', "(set(")],
     "client_exports.py": [("cocoon_sandbox._copies", "cocoon_sandbox._specs")],

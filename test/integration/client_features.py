@@ -254,7 +254,7 @@ def forks_and_images(case):
         box.write("/file", "after ")
         expect("the fork", (fork.shell("cat /file; echo $A $B").text, case.pods()[fork.pod_name]["metadata"]["labels"]["tier"]),
                ("before secret own\n", "one"))
-        expect("its end", case.cocoonset(fork.name)["spec"]["lifecycle"], {"shutdownTime": (now + hour).isoformat(), "shutdownPolicy": "Delete"})
+        expect("its end", case.cocoonset(fork.name)["spec"]["lifecycle"], {"shutdownTime": f"{now + hour:%FT%TZ}", "shutdownPolicy": "Delete"})
         wait("its snapshot is deleted", PATIENCE, lambda: not case.api.must("GET", case.snapshots)["items"])
         fork.pause()
         attach(fork.name, **user.access).resume()

@@ -69,7 +69,10 @@ KEYS_OF_0_8 = {f"cocoonstack.io/{name}" for name in (
     "snapshot-v3", "plain-images", "host-node-agent", "peer-key-agent", "egress-confirming-agent", "host-guard-revision")}
 # Strings in the source that look like a label or annotation and are neither: taints, conditions, and so on.
 NOT_KEYS = {"node.kubernetes.io/",  # the prefix of Kubernetes' own taints
-            "app.kubernetes.io/version",  # of the operator's Deployment, which only administrators can write
+            # Of the operator's Deployment, which only administrators can write.
+            "app.kubernetes.io/version", "cocoonstack.io/environment-namespaces",
+            # Users write these on snapshots, and a row would close their prefix. They only take Secrets out of a copy's spec.
+            "build.cocoonstack.io/digest", "build.cocoonstack.io/step",
             "controller.kubernetes.io/pod-deletion-cost",  # of the chart's own pods, and only Kubernetes reads it
             "cocoonstack.io/vm-host-not-ready", "cocoonstack.io/memory-pressure",
             "cocoonstack.io/unsupported-agent", "authentication.kubernetes.io/node-name",
@@ -393,7 +396,8 @@ class Suite:
         named = {key for key in re.findall(r'"((?:[a-z0-9-]+\.)+(?:io|sh|com)/[\w.-]*)"', source)
                  if not re.search(r"/(v1\w*|finalizer)$", key)}
         keys = {row.key for row in ROWS if row.place != "field"}
-        expect(f"keys in the source that {TABLE.name} lacks", sorted(named - keys - NOT_KEYS), [])
+        expect(f"keys in the source that {TABLE.name} lacks",
+               sorted(key for key in named - keys - NOT_KEYS if f"{key.partition('/')[0]}/" not in keys), [])
         selectors = (CHART / "values.yaml").read_text()
         plugin = "".join(path.read_text() for path in (REPO / "kubectl-cocoon").rglob("*.[ch]"))
         expect("rows that nothing uses", {key for key in keys if f'"{key}"' not in source + plugin and key not in selectors}, KEYS_OF_0_8)

@@ -18,7 +18,7 @@ from scenario import Scenario, describe_failure  # noqa: E402
 GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 PLACEHOLDERS = {"age": r"\d+[smh](?:\d+s)?", "ip": r"10\.88\.1\.\d{1,3}", "hash": r"[0-9a-f]{6}", "id": r"[A-Z2-7]{26}",
                 "uid": r"[0-9a-f-]{36}", "time": r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ", "number": r"\d+", "any": r".*",
-                "version": r"\S+", "date": r"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d \+0000",
+                "digest": r"sha256:[0-9a-f]{64}", "version": r"\S+", "date": r"\w{3}, \d\d \w{3} \d{4} \d\d:\d\d:\d\d \+0000",
                 # The toolbox's size is in its pod's spec.resources, which kubectl 1.34 leaves out of a Node's description.
                 "shell_size": r"(?:0 \(0%\)(?:\s+0 \(0%\)){2}|2 \(0%\)(?:\s+1Gi \(0%\)){2})",
                 "cpu_limits": r"(?:3 \(1%\)|5 \(2%\))", "memory_sum": r"[34]Gi",

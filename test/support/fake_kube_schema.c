@@ -305,6 +305,9 @@ static void check_object(struct check *check, const json_t *schema, const char *
             continue;
         char *below cc_cleanup(cc_free_p) = path_of(field, json_string_value(item));
         violate(check, below, "FieldValueRequired", cc_xstrdup("Required value"));
+        if (cc_json_member(schema, "anyOf"))
+            violate(check, "<nil>", "FieldValueInvalid",
+                    cc_xasprintf("Invalid value: \"\": \"%s\" must validate at least one schema (anyOf)", field));
     }
     json_object_foreach ((json_t *)object, key, item) {
         const json_t *property = cc_json_member(properties, key);

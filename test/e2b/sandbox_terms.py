@@ -317,5 +317,5 @@ def an_older_operator_is_noticed(case):
         raised(Unsupported, "CRDs of 0.8.0", user.claim, domains=ONE, secrets="own")
         wait("the claim is deleted", PATIENCE, lambda: not case.api.get(claims_of(case))["items"])
         tenant = harness.Tenant(case)
-        for template in ("pool", user.claim().snapshot()):
-            expect_response(tenant.rest("POST", "/sandboxes", {"templateID": template}), 501, "CRDs of 0.8.0")
+        for template, needed in (("pool", "CRDs of 0.8.0"), (user.claim().snapshot(), "CRDs after 0.8.0")):
+            expect_response(tenant.rest("POST", "/sandboxes", {"templateID": template}), 501, needed)

@@ -25,7 +25,12 @@ CORRECTED = {"0.8.0": {
     "client_features.py": [(", cluster_without_the_default_policy]", "]"),
                            ('"shutdownTime": (now + hour).isoformat()', '"shutdownTime": f"{now + hour:%FT%TZ}"')],
     # The operator now derives a copy's spec and judges failures. These read the client's private code for that.
-    "client_cases.py": [('expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(', "(set(")],
+    "client_cases.py": [('expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(', "(set("),
+                        ('"_connect", return_value=near', '"_connect", return_value=(near, True)')],
+    # A download omits a pipe with a warning, names a link that it has not copied, and gives a directory its mode.
+    "client_hostile.py": [("info.size = kind, target, size", "info.size, info.mode = kind, target, size, 0o755"),
+                          ('entry("./hard", tarfile.LNKTYPE, str(outside / "file")), entry("./pipe", tarfile.FIFOTYPE), ', ""),
+                          ("""raised(OSError, "/d'", """, 'raised(Error, "not a regular file", ')],
     "client_exports.py": [("cocoon_sandbox._copies", "cocoon_sandbox._specs")],
     "client_effects.py": [(", copies_keep_their_restrictions]", "]"), ("keeps the snapshot's label", "keeps its source's label"),
                           ('"fork", name, "no",', '"fork", name, f"no-{name}",')],
@@ -65,11 +70,15 @@ def run_suite(python: Path, script: Path, cases: list[str]) -> tuple[int, int]:
     passed = failed = 0
     with subprocess.Popen([python, script, *cases], cwd=python.parents[1], stdout=subprocess.PIPE, text=True,
                           env=dict(os.environ, OTHER_PYTHON=str(python))) as suite:
-        for line in suite.stdout or ():
-            if total := re.fullmatch(r"(\d+) passed, (\d+) failed(?:, \d+ skipped)?\n", line):
-                passed, failed = map(int, total.groups())
-            else:
-                print(line, end="", flush=True)
+        try:
+            for line in suite.stdout or ():
+                if total := re.fullmatch(r"(\d+) passed, (\d+) failed(?:, \d+ skipped)?\n", line):
+                    passed, failed = map(int, total.groups())
+                else:
+                    print(line, end="", flush=True)
+        except KeyboardInterrupt:
+            suite.communicate()  # it has got the signal too, and needs its tree to stop its cluster
+            raise
     if not failed and (suite.returncode or not passed):
         print(f"FAIL {script.name}: exit status {suite.returncode} after {passed} cases")
         failed = 1

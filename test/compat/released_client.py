@@ -27,11 +27,12 @@ CORRECTED = {"0.8.0": {
     # The operator now derives a copy's spec and judges failures. These read the client's private code for that.
     "client_cases.py": [('expect("the reasons that are errors", cocoon_sandbox._objects.ERROR_REASONS, set(', "(set("),
                         ('"_connect", return_value=near', '"_connect", return_value=(near, True)')],
+    # A guest now gets variables with a dot in their names.
+    "client_exports.py": [("cocoon_sandbox._copies", "cocoon_sandbox._specs"), ('"tls.crt": "skipped"', r'"a\nb": "skipped"')],
     # A download omits a pipe with a warning, names a link that it has not copied, and gives a directory its mode.
     "client_hostile.py": [("info.size = kind, target, size", "info.size, info.mode = kind, target, size, 0o755"),
                           ('entry("./hard", tarfile.LNKTYPE, str(outside / "file")), entry("./pipe", tarfile.FIFOTYPE), ', ""),
                           ("""raised(OSError, "/d'", """, 'raised(Error, "not a regular file", ')],
-    "client_exports.py": [("cocoon_sandbox._copies", "cocoon_sandbox._specs")],
     "client_effects.py": [(", copies_keep_their_restrictions]", "]"), ("keeps the snapshot's label", "keeps its source's label"),
                           ('"fork", name, "no",', '"fork", name, f"no-{name}",')],
     # No copy starts outside its source's NetworkPolicies any more.

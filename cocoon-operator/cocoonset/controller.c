@@ -20,7 +20,6 @@
 #include "plan/predicates.h"
 #include "plan/status.h"
 #include "pods/failures.h"
-#include "store/turns.h"
 
 /* --- watches ---------------------------------------------------------------------------------------------------- */
 
@@ -161,13 +160,13 @@ struct op_cocoonset *op_cocoonset_new(struct cc_loop *loop, const struct op_coco
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
-    op_slots_init(&controller->copies, OP_COPIES_MAX, OP_COPIES_PER_NAMESPACE_MAX);
     op_cocoonset_metrics_init(&controller->metrics, options->metrics);
     struct cc_work_queue_options queue = {.name = "cocoonset", .metrics = options->metrics};
     controller->queue = cc_work_queue_new(loop, &queue);
-    controller->failovers = op_turns_new(controller->queue, OP_FAILOVERS_MAX, OP_FAILOVERS_PER_NAMESPACE_MAX);
-    controller->failover_reads =
-        op_turns_new(controller->queue, OP_FAILOVER_READS_MAX, OP_FAILOVER_READS_PER_NAMESPACE_MAX);
+    op_slots_init(&controller->copies, controller->queue, OP_COPIES_MAX, OP_COPIES_PER_NAMESPACE_MAX);
+    op_slots_init(&controller->failovers, controller->queue, OP_FAILOVERS_MAX, OP_FAILOVERS_PER_NAMESPACE_MAX);
+    op_slots_init(&controller->failover_reads, controller->queue, OP_FAILOVER_READS_MAX,
+                  OP_FAILOVER_READS_PER_NAMESPACE_MAX);
     cc_work_queue_prune_by(controller->queue, options->sets);
     controller->pods_by_set = cc_cache_add_index(options->pods, index_pod_by_set);
     controller->hibernations_by_namespace = cc_cache_add_index(options->hibernations, index_by_namespace);
@@ -194,8 +193,9 @@ void op_cocoonset_free(struct op_cocoonset *controller) {
     json_decref(controller->orphaned_sets);
     json_decref(controller->late_creates);
     json_decref(controller->failover_checks);
-    op_turns_free(controller->failovers);
-    op_turns_free(controller->failover_reads);
+    op_slots_done(&controller->copies);
+    op_slots_done(&controller->failovers);
+    op_slots_done(&controller->failover_reads);
     op_notes_done(&controller->notes);
     op_progress_done(&controller->progress);
     free(controller);

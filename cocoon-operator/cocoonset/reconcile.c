@@ -39,7 +39,6 @@
 #include "pods/failures.h"
 #include "pods/live.h"
 #include "pods/node_support.h"
-#include "store/turns.h"
 
 /* A pod that names a later generation was changed by the leader before, under a spec that this cache does not show.
  * Under the old spec it may look outdated, and a guest would be deleted for it. */
@@ -241,7 +240,6 @@ int op_cocoonset_reconcile(struct op_cocoonset *controller, const char *key, str
     rc = run(&pass, ret, &failure);
     rc = op_conclude(&pass, rc, ret, &failure);
     op_late_writes_end(&pass);
-    op_turn_end(controller->failovers, key);
     op_late_pins_schedule(&pass);
     if (rc == CC_CONFLICT && op_pass_refresh_after_conflict(&pass)) {
         /* A delayed retry would wait for the end of a batch, and a held connection with it. */

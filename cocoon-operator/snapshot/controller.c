@@ -279,12 +279,12 @@ struct op_snapshot *op_snapshot_new(struct cc_loop *loop, const struct op_snapsh
     controller->loop = loop;
     controller->options = *options;
     controller->failures = op_failures_new();
-    op_slots_init(&controller->read_backs, WORKERS, WORKERS / 2);
     controller->quiet_times = json_object();
     controller->absences = json_object();
     controller->queue =
         cc_work_queue_new(loop, &(struct cc_work_queue_options){.name = "cocoonsnapshot", .metrics = options->metrics});
     cc_work_queue_prune_by(controller->queue, options->snapshots);
+    op_slots_init(&controller->read_backs, controller->queue, WORKERS, WORKERS / 2);
     if (options->metrics)
         controller->finished = cc_metrics_counter(
             options->metrics, "cocoon_operator_snapshot_total",
@@ -319,6 +319,7 @@ void op_snapshot_free(struct op_snapshot *controller) {
     if (!controller)
         return;
     cc_work_queue_free(controller->queue);
+    op_slots_done(&controller->read_backs);
     op_failures_free(controller->failures);
     json_decref(controller->quiet_times);
     json_decref(controller->absences);

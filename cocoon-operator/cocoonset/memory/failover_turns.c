@@ -4,14 +4,9 @@
 #include "guest/saved_states.h"
 #include "meta/deferred_check.h"
 #include "oci/pack_check.h"
-#include "store/turns.h"
 
-static const char *key_of(struct op_pass *pass) {
-    return cc_object_key(&pass->set->base.meta, &pass->arena);
-}
-
-static bool take(struct op_pass *pass, struct op_turns *turns) {
-    bool has_turn = op_turn_take(turns, key_of(pass));
+static bool take(struct op_pass *pass, struct op_slots *slots, struct op_slot *turn) {
+    bool has_turn = op_slot_acquire_or_defer(slots, cc_object_key(&pass->set->base.meta, &pass->arena), turn);
 
     if (!has_turn)
         op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS + (int64_t)cc_random_below(OP_REQUEUE_WAIT_MS));
@@ -19,7 +14,7 @@ static bool take(struct op_pass *pass, struct op_turns *turns) {
 }
 
 bool op_failover_take_turn(struct op_pass *pass) {
-    return take(pass, pass->controller->failovers);
+    return take(pass, &pass->controller->failovers, &pass->failover_turn);
 }
 
 bool op_failover_awaits_turn(struct op_pass *pass) {
@@ -32,13 +27,13 @@ bool op_failover_awaits_turn(struct op_pass *pass) {
 }
 
 int op_failover_read_back(struct op_pass *pass, const char *vm_name, struct op_stored *stored, struct cc_err *err) {
-    if (!take(pass, pass->controller->failover_reads))
+    if (!take(pass, &pass->controller->failover_reads, &pass->failover_read_turn))
         return cc_err_set(err, CC_UNAVAILABLE, "the check of a saved state of %s waits for those of other guests",
                           vm_name);
-    op_turn_end(pass->controller->failovers, key_of(pass));
+    op_slot_release(&pass->failover_turn);
     int rc = cc_manifest_read_blobs(op_pass_registry(pass), vm_name, stored->manifest, NULL, NULL, err);
 
-    op_turn_end(pass->controller->failover_reads, key_of(pass));
+    op_slot_release(&pass->failover_read_turn);
     if (rc != 0)
         return rc;
     cc_strmap_remove(&stored->manifest->annotations, CC_ANNOTATION_DEFERRED_CHECK);

@@ -54,6 +54,7 @@ void op_pass_init(struct op_pass *pass, struct op_cocoonset *controller, const s
 }
 
 void op_pass_done(struct op_pass *pass) {
+    op_slot_release(&pass->failover_turn);
     op_pods_done(&pass->pods);
     cc_object_list_done(&pass->hibernations);
     cc_object_list_done(&pass->snapshots);

@@ -55,8 +55,7 @@ struct op_cocoonset {
     size_t pods_by_vm, recording_sets;         /* indexes of ownership.c */
     size_t new_sets_by_namespace;              /* the index of new_sets.c */
     size_t snapshots_by_set, sets_by_snapshot; /* indexes of snapshots.c */
-    struct op_slots copies;
-    struct op_turns *failovers, *failover_reads;
+    struct op_slots copies, failovers, failover_reads;
     struct op_notes notes;
     struct op_progress progress;
     enum op_pod_resources pod_resources;
@@ -110,6 +109,7 @@ struct op_pass {
     bool has_collector_read_set; /* see struct op_collection */
     bool has_confirmed_gate;     /* this and the lock are for new_guests.c */
     struct cc_mutex gate_lock;
+    struct op_slot failover_turn, failover_read_turn; /* for memory/failover_turns.c */
 
     /* What was written. Only the modules *_writes.c change it. */
     struct {

@@ -2,7 +2,7 @@
 #include "aio/fiber.h"
 #include "cocoonset/memory/failover_turns.h"
 #include "op_harness.h"
-#include "store/turns.h"
+#include "store/slots.h"
 
 #define LOST_SETS 200
 
@@ -83,23 +83,31 @@ static void another_set_does_not_wait(void *arg CC_UNUSED) {
 
 static void namespaces_share_the_turns(void *arg CC_UNUSED) {
     struct cc_work_queue *queue = cc_work_queue_new(cc_loop_current(), &(struct cc_work_queue_options){.name = "test"});
-    struct op_turns *turns = op_turns_new(queue, 3, 2);
+    struct op_slot a1 = {0}, a2 = {0}, a3 = {0}, ab1 = {0}, c1 = {0};
+    struct op_slots slots;
 
-    ck_assert(op_turn_take(turns, "a/1") && op_turn_take(turns, "a/2") && op_turn_take(turns, "a/1"));
-    ck_assert(!op_turn_take(turns, "a/3"));
-    ck_assert(op_turn_take(turns, "ab/1"));
-    ck_assert(!op_turn_take(turns, "c/1"));
-    op_turn_end(turns, "a/3");
+    op_slots_init(&slots, queue, 3, 2);
+    ck_assert(op_slot_acquire_or_defer(&slots, "a/1", &a1) && op_slot_acquire_or_defer(&slots, "a/1", &a1));
+    /* A slot that was waited for counts too. */
+    ck_assert_int_eq(op_slot_acquire(&slots, "a", &a2, NULL), 0);
+    ck_assert(!op_slot_acquire_or_defer(&slots, "a/3", &a3));
+    ck_assert(op_slot_acquire_or_defer(&slots, "ab/1", &ab1));
+    ck_assert(!op_slot_acquire_or_defer(&slots, "c/1", &c1));
+    op_slot_release(&a3);
     ck_assert_uint_eq(cc_work_queue_depth(queue), 0);
 
     /* The first waiter's namespace has its share already. */
-    op_turn_end(turns, "ab/1");
+    op_slot_release(&ab1);
     ck_assert_uint_eq(cc_work_queue_depth(queue), 1);
-    ck_assert(!op_turn_take(turns, "a/3") && op_turn_take(turns, "c/1"));
-    op_turn_end(turns, "a/1");
+    ck_assert(!op_slot_acquire_or_defer(&slots, "a/3", &a3) && op_slot_acquire_or_defer(&slots, "c/1", &c1));
+    op_slot_release(&a2);
     ck_assert_uint_eq(cc_work_queue_depth(queue), 2);
-    ck_assert(op_turn_take(turns, "a/3"));
-    op_turns_free(turns);
+    ck_assert(op_slot_acquire_or_defer(&slots, "a/3", &a3));
+    op_slot_release(&a1);
+    op_slot_release(&a3);
+    op_slot_release(&c1);
+    ck_assert_ptr_null(slots.shares);
+    op_slots_done(&slots);
     cc_work_queue_free(queue);
 }
 

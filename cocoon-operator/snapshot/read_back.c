@@ -13,12 +13,6 @@ CC_NO_YIELD static bool may_wait_for_repair(void *reconcile) {
     return !op_snapshot_is_older_than(reconcile, OP_REPAIR_PATIENCE_S);
 }
 
-CC_NO_YIELD static void warn_of_damage(void *reconcile, const char *message) {
-    /* Event SnapshotDamaged (Warning, CocoonSnapshot): The guest that a rollback or discard keeps has a damaged blob,
-     * and no node repairs it. Restore the blob from a backup. */
-    op_snapshot_event(reconcile, CC_EVENT_WARNING, "SnapshotDamaged", message);
-}
-
 int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                           struct op_stored *stored, struct cc_err *err) {
     /* The last copy of a guest that its node did not save may be hours old, and no node would repair it. */
@@ -28,22 +22,27 @@ int op_snapshot_read_back(struct op_snapshot_reconcile *reconcile, const struct 
     if ((!op_stored_is_unread(stored) && !is_last_copy) || op_snapshot_is_for_fork(reconcile) ||
         (*member->source_digest && !keeps_a_dropped_guest(reconcile)))
         return 0;
-    const struct op_repair_watch watch = {.subject = "the guest",
-                                          .pod_name = member->pod_name,
-                                          .may_wait = may_wait_for_repair,
-                                          .warn = warn_of_damage,
-                                          .ctx = reconcile};
+    bool is_kept_anyway = *member->source_digest && !is_last_copy;
     const struct op_deferred_read read = {.kube = reconcile->options->kube,
                                           .registry = reconcile->options->registry,
                                           .vm_name = member->vm_name,
                                           .queue = reconcile->queue,
                                           .object = &reconcile->first->base.meta,
                                           .slots = reconcile->read_backs,
-                                          .watch = *member->source_digest && !is_last_copy ? &watch : NULL,
+                                          .may_wait = is_kept_anyway ? may_wait_for_repair : NULL,
+                                          .ctx = reconcile,
                                           .awaits_repair = &reconcile->awaits_repair};
     int rc = op_stored_read_back(&read, stored, err);
     if (rc != CC_PROTOCOL)
         return rc;
+    if (is_kept_anyway) {
+        /* Event SnapshotDamaged (Warning, CocoonSnapshot): The guest that a rollback or discard keeps has a damaged
+         * blob, and no node repairs it. Restore the blob from a backup. */
+        op_snapshot_event(
+            reconcile, CC_EVENT_WARNING, "SnapshotDamaged",
+            cc_arena_printf(&reconcile->arena, "the guest of pod %s" OP_UNREPAIRED, member->pod_name, err->msg));
+        return 0;
+    }
     if (is_last_copy || !may_wait_for_repair(reconcile))
         return cc_snapshot_unusable(err, rc);
     const struct cc_err damage = *err;

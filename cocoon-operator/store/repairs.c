@@ -108,24 +108,15 @@ CC_YIELDS static int follow_repair(const struct op_deferred_read *read, bool may
 }
 
 int op_stored_read_back(const struct op_deferred_read *read, struct op_stored *stored, struct cc_err *err) {
-    const struct op_repair_watch *watch = read->watch;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct op_slot slot cc_cleanup(op_slot_release) = {0};
     cc_work_queue_move_to_background(read->queue, cc_object_key(read->object, &arena));
     int rc = op_slot_acquire(read->slots, read->object->namespace, &slot, err);
     if (rc == 0)
         rc = read_blobs(read->registry, read->vm_name, stored, err);
-    if (rc == CC_PROTOCOL && !watch && op_repair_request(read->kube, stored))
+    if (rc == CC_PROTOCOL && read->may_wait)
+        return follow_repair(read, read->may_wait(read->ctx), stored, err);
+    if (rc == CC_PROTOCOL && op_repair_request(read->kube, stored))
         describe_wait(read, stored, err);
-    if (rc != CC_PROTOCOL || !watch)
-        return rc;
-    rc = follow_repair(read, watch->may_wait(watch->ctx), stored, err);
-    if (rc != CC_PROTOCOL)
-        return rc;
-    watch->warn(watch->ctx, cc_arena_printf(&arena,
-                                            "%s%s%s is damaged, and no node repairs it; restore the blob from a "
-                                            "backup of the registry: %s",
-                                            watch->subject, watch->pod_name ? " of pod " : "",
-                                            cc_text_or(watch->pod_name, ""), err->msg));
-    return 0;
+    return rc;
 }

@@ -23,13 +23,9 @@ CC_YIELDS bool op_repair_request(const struct cc_kube *kube, const struct op_sto
 
 bool op_snapshot_awaits_repair(const struct cc_cocoonsnapshot *snapshot);
 
-/* For a guest that is kept even if it stays damaged, since a backup of the registry may have the blob. */
-struct op_repair_watch {
-    const char *subject, *pod_name;          /* for the warning: such as "the guest", and its pod or NULL */
-    CC_NO_YIELD bool (*may_wait)(void *ctx); /* called once damage is found: OP_REPAIR_PATIENCE_S has not passed */
-    CC_NO_YIELD void (*warn)(void *ctx, const char *message); /* no repair will come */
-    void *ctx;
-};
+/* The end of a Warning's format, after the guest. Its argument is the damage. */
+#define OP_UNREPAIRED " is damaged, and no node repairs it; restore the blob from a backup of the registry: %s"
+
 /* All borrowed. */
 struct op_deferred_read {
     const struct cc_kube *kube;
@@ -38,13 +34,15 @@ struct op_deferred_read {
     struct cc_work_queue *queue; /* the reconcile of `object` moves to its background, and waits for one of `slots` */
     const struct cc_object_meta *object;
     struct op_slots *slots;
-    const struct op_repair_watch *watch; /* may be NULL */
-    bool *awaits_repair;                 /* set if the error is damage that its node was asked to repair; may be NULL */
+    /* For a guest that is kept even if it stays damaged, since a backup of the registry may have the blob; else NULL.
+     * It is called once damage is found, and says that OP_REPAIR_PATIENCE_S has not passed. */
+    CC_NO_YIELD bool (*may_wait)(void *ctx);
+    void *ctx;
+    bool *awaits_repair; /* set if the error is damage that its node was asked to repair; may be NULL */
 };
-/* Downloads all blobs, and removes that mark from *stored if they are intact. Damage leads to op_repair_request.
- * Without a watch, it is CC_PROTOCOL, and cc_snapshot_is_unusable if a whole response has proved it.
- * With one, *stored may become the node's repair; damage is CC_UNAVAILABLE while a repair may still come, and then 0
- * with a warning. After any other error, try again. */
+/* Downloads all blobs, and removes that mark from *stored if they are intact. Damage leads to op_repair_request, and is
+ * CC_PROTOCOL; also cc_snapshot_is_unusable if a whole response has proved it. With may_wait, *stored may become the
+ * node's repair, and damage is CC_UNAVAILABLE while a repair may still come. After any other error, try again. */
 CC_YIELDS CC_MUST_USE int op_stored_read_back(const struct op_deferred_read *read, struct op_stored *stored,
                                               struct cc_err *err);
 

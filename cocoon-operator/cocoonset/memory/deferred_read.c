@@ -7,57 +7,49 @@
 #include "meta/deferred_check.h"
 #include "meta/pod_reason.h"
 
-int op_pass_read_back(struct op_pass *pass, const char *vm_name, const struct op_repair_watch *watch,
-                      struct op_stored *stored, struct cc_err *err) {
+/* Event SnapshotDamaged (Warning, CocoonSet): A deleted set's guest is kept as `:latest` with a damaged blob, which no
+ * node repairs. Restore the blob from a backup. */
+#define EVENT_DAMAGED "SnapshotDamaged"
+
+struct damage {
+    struct op_pass *pass;
+    const char *digest;
+};
+
+/* The wait begins again when the operator restarts. */
+CC_NO_YIELD static bool may_wait_for_repair(void *ctx) {
+    const struct damage *damage = ctx;
+    struct op_set_notes *notes = op_notes_put(&damage->pass->controller->notes, damage->pass->set);
+
+    return !notes || op_notes_damage_age_ms(notes, damage->digest) < OP_REPAIR_PATIENCE_S * INT64_C(1000);
+}
+
+int op_pass_read_back(struct op_pass *pass, const char *vm_name, const char *reason, const char *subject,
+                      struct op_stored *stored, bool *ret_is_damaged, struct cc_err *err) {
     const struct op_deferred_read read = {.kube = pass->controller->options.kube,
                                           .registry = op_pass_registry(pass),
                                           .vm_name = vm_name,
                                           .queue = pass->controller->queue,
                                           .object = &pass->set->base.meta,
                                           .slots = &pass->controller->copies,
-                                          .watch = watch};
+                                          .may_wait = may_wait_for_repair,
+                                          .ctx = &(struct damage){pass, stored->digest}};
     int rc = op_stored_read_back(&read, stored, err);
-    return rc != 0 ? rc : op_pass_confirm_set(pass, err);
-}
 
-/* --- a deletion --------------------------------------------------------------------------------------------------- */
-
-struct deletion {
-    struct op_pass *pass;
-    const char *digest;
-    bool is_damaged;
-};
-
-/* The wait begins again when the operator restarts. */
-CC_NO_YIELD static bool may_wait_for_repair(void *ctx) {
-    const struct deletion *deletion = ctx;
-    struct op_set_notes *notes = op_notes_put(&deletion->pass->controller->notes, deletion->pass->set);
-
-    return !notes || op_notes_damage_age_ms(notes, deletion->digest) < OP_REPAIR_PATIENCE_S * INT64_C(1000);
-}
-
-CC_NO_YIELD static void warn_of_damage(void *ctx, const char *message) {
-    struct deletion *deletion = ctx;
-
-    deletion->is_damaged = true;
-    /* Event SnapshotDamaged (Warning, CocoonSet): A deleted set's guest is kept as `:latest` with a damaged blob, which
-     * no node repairs. Restore the blob from a backup. */
-    op_pass_event(deletion->pass, CC_EVENT_WARNING, "SnapshotDamaged", "%s", message);
+    *ret_is_damaged = rc == CC_PROTOCOL;
+    if (*ret_is_damaged)
+        op_pass_event(pass, CC_EVENT_WARNING, reason, "%s" OP_UNREPAIRED, subject, err->msg);
+    return rc != 0 && !*ret_is_damaged ? rc : op_pass_confirm_set(pass, err);
 }
 
 int op_pass_read_back_last(struct op_pass *pass, const char *vm_name, const char *digest, bool *ret_is_damaged,
                            struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    struct deletion deletion = {.pass = pass, .digest = digest};
-    const struct op_repair_watch watch = {.subject = cc_arena_printf(&pass->arena, "snapshot %s:latest", vm_name),
-                                          .may_wait = may_wait_for_repair,
-                                          .warn = warn_of_damage,
-                                          .ctx = &deletion};
+    const char *subject = cc_arena_printf(&pass->arena, "snapshot %s:latest", vm_name);
     int rc = op_stored_read(op_pass_registry(pass), vm_name, digest, &stored, err);
 
     if (rc == 0 && stored.manifest)
-        rc = op_pass_read_back(pass, vm_name, &watch, &stored, err);
-    *ret_is_damaged = deletion.is_damaged;
+        rc = op_pass_read_back(pass, vm_name, EVENT_DAMAGED, subject, &stored, ret_is_damaged, err);
     if (rc == 0 && !(stored.manifest && cc_text_equal(stored.digest, digest)))
         return cc_err_set(err, CC_UNAVAILABLE, "the snapshot of %s has been replaced, and is read again", vm_name);
     return rc;
@@ -70,9 +62,8 @@ int op_pass_read_back_failover(struct op_pass *pass, const char *vm_name, struct
     *ret_is_damaged = cc_snapshot_is_unusable(rc, err);
     if (!*ret_is_damaged)
         return rc;
-    warn_of_damage(&(struct deletion){.pass = pass},
-                   cc_arena_printf(&pass->arena, "the state that the failover of %s was to resume is damaged: %s",
-                                   vm_name, err->msg));
+    op_pass_event(pass, CC_EVENT_WARNING, EVENT_DAMAGED,
+                  "the state that the failover of %s was to resume is damaged: %s", vm_name, err->msg);
     return 0;
 }
 

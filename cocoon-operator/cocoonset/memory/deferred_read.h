@@ -5,13 +5,14 @@
 #include "cocoonset/pass/pass.h"
 #include "store/repairs.h"
 
-/* op_stored_read_back, and then op_pass_confirm_set: a user may have changed the set during a long download. */
-CC_YIELDS CC_MUST_USE int op_pass_read_back(struct op_pass *pass, const char *vm_name,
-                                            const struct op_repair_watch *watch, struct op_stored *stored,
+/* op_stored_read_back, and then op_pass_confirm_set: a user may have changed the set during a long download. It is
+ * CC_UNAVAILABLE while a repair may come. *ret_is_damaged: none will, which a Warning of that reason says of `subject`.
+ */
+CC_YIELDS CC_MUST_USE int op_pass_read_back(struct op_pass *pass, const char *vm_name, const char *reason,
+                                            const char *subject, struct op_stored *stored, bool *ret_is_damaged,
                                             struct cc_err *err);
-/* The same for the manifest with that digest in :hibernate, before a deletion makes it :latest. It is CC_UNAVAILABLE
- * while a repair may come, and once after one has replaced the tag. *ret_is_damaged: none will come, which the set's
- * Warning says. */
+/* The same for the manifest with that digest in :hibernate, before a deletion makes it :latest. It is also
+ * CC_UNAVAILABLE once after a repair has replaced the tag. */
 CC_YIELDS CC_MUST_USE int op_pass_read_back_last(struct op_pass *pass, const char *vm_name, const char *digest,
                                                  bool *ret_is_damaged, struct cc_err *err);
 /* The same for a failover's unread copy, which no node can repair. CC_UNAVAILABLE while it is not the set's turn. */

@@ -101,30 +101,12 @@ int op_keep_as_tag(struct op_pass *pass, const char *vm_name, const char *tag, s
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
-struct discard {
-    struct op_pass *pass;
-    const char *digest;
-};
-
-/* The wait begins again when the operator restarts. */
-CC_NO_YIELD static bool may_wait_for_repair(void *ctx) {
-    const struct discard *discard = ctx;
-    struct op_set_notes *notes = op_notes_put(&discard->pass->controller->notes, discard->pass->set);
-    return !notes || op_notes_damage_age_ms(notes, discard->digest) < OP_REPAIR_PATIENCE_S * INT64_C(1000);
-}
-
-CC_NO_YIELD static void warn_of_damage(void *ctx, const char *message) {
-    const struct discard *discard = ctx;
-    op_pass_event(discard->pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT, "%s", message);
-}
-
 CC_YIELDS static int keep_as_discarded_tag(struct op_pass *pass, const struct op_keep *request, struct op_kept *kept,
                                            struct cc_err *err) {
     const struct op_cocoonset_options *options = &pass->controller->options;
     const char *pod_name = request->members->pod_name, *vm_name = request->members->vm_name;
     const char *tag = kept->name + strlen(pod_name) + 1, *digest = request->members->source_digest;
-    const struct op_repair_watch watch = {"the discarded guest", pod_name, may_wait_for_repair, warn_of_damage,
-                                          &(struct discard){pass, digest}};
+    const char *subject = cc_arena_printf(&pass->arena, "the discarded guest of pod %s", pod_name);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     int rc = op_stored_read(op_pass_registry(pass), vm_name, digest, &stored, err);
 
@@ -132,7 +114,7 @@ CC_YIELDS static int keep_as_discarded_tag(struct op_pass *pass, const struct op
     if (rc == 0 && !stored.manifest)
         return 0;
     if (rc == 0 && request->reason == OP_KEEP_DISCARDED && op_stored_is_unread(&stored))
-        rc = op_pass_read_back(pass, vm_name, &watch, &stored, err);
+        rc = op_pass_read_back(pass, vm_name, OP_EVENT_SNAPSHOT_NOT_KEPT, subject, &stored, &(bool){0}, err);
     if (rc == 0 && request->reason != OP_KEEP_REMOVED)
         rc = op_keep_as_tag(pass, vm_name, tag, &stored, err);
     if (rc != 0 || !stored.manifest) {

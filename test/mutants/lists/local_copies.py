@@ -130,6 +130,6 @@ MUTANTS = [
         "name": "damaged-latest-replaces-a-sound-one",
         "scenario": "v3-deferred-unrepaired",
         "why": "a deletion that ends its wait for a repair loses the earlier :latest",
-        "edits": [(OP + "memory/deferred_read.c", "deletion->is_damaged = true;", "")],
+        "edits": [(OP + "memory/deferred_read.c", "EVENT_DAMAGED, subject, &stored, ret_is_damaged", "EVENT_DAMAGED, subject, &stored, &(bool){*ret_is_damaged}")],
     },
 ]

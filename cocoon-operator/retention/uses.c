@@ -58,3 +58,20 @@ bool op_uses_need(const json_t *uses, const struct op_retention_record *record) 
                ? json_object_get(uses, record->set) || json_object_get(uses, record->vm_name)
                : json_object_get(uses, image) || json_object_get(uses, record->digest);
 }
+
+bool op_is_image_of_a_set(const struct cc_cache *sets, const char *vm_name, const char *tag, const char *digest) {
+    struct cc_object_list all cc_cleanup(cc_object_list_done) = {0};
+    json_t *uses cc_cleanup(cc_json_decref_p) = json_object();
+
+    cc_cache_list(sets, &all);
+    for (size_t i = 0; i < all.count; i++) {
+        const struct cc_cocoonset *set = cc_cocoonset_of(all.items[i]);
+
+        if (cc_object_is_deleting(&set->base.meta))
+            continue;
+        add_repository(uses, set->agent.image);
+        for (size_t k = 0; k < set->toolbox_count; k++)
+            add_repository(uses, set->toolboxes[k].image);
+    }
+    return op_uses_need(uses, &(struct op_retention_record){.vm_name = vm_name, .tag = tag, .digest = digest});
+}

@@ -3,6 +3,7 @@
 #ifndef OP_RETENTION_USES_H
 #define OP_RETENTION_USES_H
 
+#include "kube/watch_cache.h"
 #include "retention/record.h"
 
 /* Lists all objects of a kind: Pods, CocoonSets or CocoonSnapshots. Errors of kube/client.h, or INVALID for an object
@@ -12,5 +13,7 @@ CC_YIELDS CC_MUST_USE int op_uses_add(json_t *uses, const struct cc_kube *kube, 
 /* For the tag of a deleted set: the set exists again, a pod has that VM, or an image names the repository. For any
  * other: an image names that tag or its digest. */
 bool op_uses_need(const json_t *uses, const struct op_retention_record *record);
+/* Whether that tag or digest is an image of a cached set that stays, for a deletion that cannot list the cluster. */
+bool op_is_image_of_a_set(const struct cc_cache *sets, const char *vm_name, const char *tag, const char *digest);
 
 #endif

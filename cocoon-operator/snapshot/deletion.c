@@ -9,6 +9,7 @@
 #include "meta/discarded.h"
 #include "meta/kept.h"
 #include "meta/keys.h"
+#include "retention/uses.h"
 #include "store/collect.h"
 #include "store/copies.h"
 
@@ -45,7 +46,7 @@ int op_snapshot_discard(struct op_snapshot_reconcile *reconcile, struct cc_err *
 }
 
 /* A member with both a pod and a source may be the copy of a guest that was removed while it ran. The digest proves
- * that the tag is that guest's. */
+ * that the tag is that guest's. One that stays as an image gets its expiry from retention/base_sweeper.h. */
 CC_YIELDS static int drop_source(struct op_snapshot_reconcile *reconcile, const struct cc_snapshot_member *member,
                                  struct cc_err *err) {
     const struct cc_registry *registry = reconcile->options->registry;
@@ -54,7 +55,8 @@ CC_YIELDS static int drop_source(struct op_snapshot_reconcile *reconcile, const 
     /* A HEAD would not do, since some registries send no digest. */
     int rc =
         *member->pod_uid && *member->source_digest ? op_stored_read(registry, member->vm_name, tag, &stored, err) : 0;
-    if (rc != 0 || !stored.manifest || !cc_text_equal(stored.digest, member->source_digest))
+    if (rc != 0 || !stored.manifest || !cc_text_equal(stored.digest, member->source_digest) ||
+        op_is_image_of_a_set(reconcile->options->sets, member->vm_name, tag, stored.digest))
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     return op_collect_template(registry, member->vm_name, tag, &(bool){0}, NULL, err);
 }

@@ -193,6 +193,39 @@ static void story_tags_expire(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* The operator asks for a refused CocoonSnapshot again until it has stored the loss. No new pod starts, because the
+ * ledger cannot follow the clone of a tag. */
+static void story_late_snapshot(struct sim_world *world) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
+    struct guest guest = note(world, "a-0");
+    const char *vm = sim_ledger_of_pod(world, "a-0")->name;
+
+    sim_quota_set(world, SIM_QUOTA_SNAPSHOTS, 0);
+    world->quotas[SIM_QUOTA_PODS] = (struct sim_quota){true, 0};
+    fake_kube_fail(world->api, &(struct fake_kube_fault){
+                                   .method = "PATCH", .path = "cocoonsets/a/status", .count = -1, .status = 503});
+    sim_user_delete_pod(world, "a-0");
+    sim_sleep(world, world->undo_s * 1000 / 4);
+    expect(world, !is_plain(world) || !sim_snapshot(world, guest.snapshot), "the CocoonSnapshot is refused");
+    sim_quota_remove(world, SIM_QUOTA_SNAPSHOTS);
+    fake_kube_heal(world->api);
+    sim_ledger_permit_set(world, "a", "its image was edited");
+    sim_user_patch_set(world, "a",
+                       cc_arena_printf(&arena, "{'spec':{'agent':{'mode':'clone','image':'%s:%s'}}}", vm, guest.tag));
+    sim_sleep(world, world->undo_s * 1000 / 4);
+    expect(world, !is_plain(world) || sim_snapshot(world, guest.snapshot), "the CocoonSnapshot is created late");
+    const char *digest = cc_arena_strdup(&arena, cc_text_or(cc_memory_registry_tag(world->store, vm, guest.tag), ""));
+
+    world->quotas[SIM_QUOTA_SNAPSHOTS] = (struct sim_quota){true, 0}; /* so that no other takes its place */
+    sim_sleep(world, world->undo_s * 1000 * INT64_C(3));
+    expect(world, !is_plain(world) || !sim_snapshot(world, guest.snapshot), "the CocoonSnapshot expires");
+    expect(world, !is_plain(world) || cc_text_equal(cc_memory_registry_tag(world->store, vm, guest.tag), digest),
+           "the set's image stays");
+    story_delete_set(world);
+}
+
 /* Invariant (x) judges the tag. */
 static void story_unlisted_guest(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
@@ -264,6 +297,7 @@ SIM_SCENARIOS = {
     {"keep-full-quota", "a guest that gets no CocoonSnapshot stays under a tag", 1, story_full_quota},
     {"brief-undo-tags", "a tag that stands in for a CocoonSnapshot expires like one", 1, story_tags_expire},
     {"brief-undo-unlisted", "so does the tag of a guest that no status has listed", 1, story_unlisted_guest},
+    {"brief-undo-late-snapshot", "a set's image outlasts the CocoonSnapshot of that tag", 1, story_late_snapshot},
     {"keep-save-fails", "a guest stays until it is saved or given up", 1, story_save_fails},
     {"rollback-behind-cache", "a rollback waits until it is known how an evicted pod has ended", 1,
      story_rollback_behind_the_cache},

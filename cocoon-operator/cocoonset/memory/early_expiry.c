@@ -13,6 +13,7 @@
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
+#include "retention/uses.h"
 #include "store/copies.h"
 
 static bool is_carried_out(const struct cc_restore_status *status) {
@@ -23,9 +24,6 @@ static bool is_carried_out(const struct cc_restore_status *status) {
 static void add_needs(const struct cc_cocoonset *set, struct cc_arena *arena, struct cc_strlist *names) {
     const struct cc_restore_status *restored = &set->restore_status;
 
-    cc_strlist_add_unique(names, arena, cc_text_or(set->agent.image, ""));
-    for (size_t i = 0; i < set->toolbox_count; i++)
-        cc_strlist_add_unique(names, arena, cc_text_or(set->toolboxes[i].image, ""));
     if (!cc_text_is_empty(set->from_snapshot) && !is_carried_out(&set->origin_status))
         cc_strlist_add_unique(names, arena, set->from_snapshot);
     if (!cc_text_is_empty(set->restore.snapshot_name) &&
@@ -34,7 +32,7 @@ static void add_needs(const struct cc_cocoonset *set, struct cc_arena *arena, st
         cc_strlist_add_unique(names, arena, set->restore.snapshot_name);
 }
 
-/* The snapshots from which a set or a pool of the namespace is going to start, and the sets' images. In the arena. */
+/* The snapshots from which a set or a pool of the namespace is going to start. In the arena. */
 CC_YIELDS static int find_needed(struct op_pass *pass, struct cc_strlist *ret, struct cc_err *err) {
     struct cc_object_list pools cc_cleanup(cc_object_list_done) = {0};
     struct cc_object_list sets cc_cleanup(cc_object_list_done) = {0};
@@ -48,18 +46,6 @@ CC_YIELDS static int find_needed(struct op_pass *pass, struct cc_strlist *ret, s
         if (cc_text_equal(sets.items[i]->meta.namespace, selection.namespace) &&
             !cc_object_is_deleting(&sets.items[i]->meta))
             add_needs(cc_cocoonset_of(sets.items[i]), &pass->arena, ret);
-    return rc;
-}
-
-/* name: of a CocoonSnapshot, or "<vm>:<tag>". What is needed is looked up only if it matters. */
-CC_YIELDS static int may_go(struct op_pass *pass, struct cc_kept kept, enum cc_set_event event, const char *name,
-                            bool *ret, struct cc_err *err) {
-    const struct cc_kept_event of_set = {.set_uid = pass->set->base.meta.uid, .set = event};
-    struct cc_strlist needed = {0};
-    int rc = cc_kept_may_go(&kept, of_set) ? find_needed(pass, &needed, err) : 0;
-
-    kept.is_needed = cc_strlist_has(&needed, name);
-    *ret = rc == 0 && cc_kept_may_go(&kept, of_set);
     return rc;
 }
 
@@ -95,6 +81,7 @@ static size_t count_later_reboots(const struct op_pass *pass, const struct cc_ob
 /* Each is deleted in the version that was read: the user may be removing the time to live. */
 CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *snapshots, enum cc_set_event event,
                             struct cc_err *err) {
+    const struct cc_kept_event of_set = {.set_uid = pass->set->base.meta.uid, .set = event};
     int rc = 0;
 
     for (size_t i = 0; i < snapshots->count && rc == 0; i++) {
@@ -102,11 +89,14 @@ CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *s
         struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
         struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
         struct cc_kept kept = cc_kept_of_snapshot(cc_cocoonsnapshot_of(snapshots->items[i]));
-        bool is_due = false;
+        struct cc_strlist needed = {0};
 
         kept.later_reboots = count_later_reboots(pass, snapshots, reboot_number(pass, snapshots->items[i]));
-        rc = cc_object_is_deleting(meta) ? 0 : may_go(pass, kept, event, meta->name, &is_due, err);
-        if (is_due)
+        if (cc_object_is_deleting(meta) || !cc_kept_may_go(&kept, of_set))
+            continue; /* what is needed is looked up only if it matters */
+        rc = find_needed(pass, &needed, err);
+        kept.is_needed = cc_strlist_has(&needed, meta->name);
+        if (rc == 0 && cc_kept_may_go(&kept, of_set))
             rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
         rc = rc == CC_NOT_FOUND ? 0 : rc;
     }
@@ -136,7 +126,7 @@ int op_expire_with_set(struct op_pass *pass, struct cc_err *err) {
 /* The tag is a node's or the operator's. One that names no set may be an earlier set's, and stays. */
 CC_YIELDS static int expire_tag(struct op_pass *pass, struct op_collection *of, const char *tag, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    bool is_due = false;
+    const struct cc_kept_event deletion = {.set_uid = pass->set->base.meta.uid, .set = CC_SET_DELETED_UNSAVED};
     int rc = op_stored_read(of->registry, of->vm_name, tag, &stored, err);
 
     if (rc != 0 || !stored.manifest)
@@ -146,9 +136,8 @@ CC_YIELDS static int expire_tag(struct op_pass *pass, struct op_collection *of, 
 
     if (!*kept.owner && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena)))
         kept.owner = op_stored_annotation(&stored, CC_ANNOTATION_SET_UID);
-    rc = may_go(pass, kept, CC_SET_DELETED_UNSAVED, cc_arena_printf(&pass->arena, "%s:%s", of->vm_name, tag), &is_due,
-                err);
-    return is_due ? op_collect_own_tag(of, tag, err) : rc;
+    kept.is_needed = op_is_image_of_a_set(pass->controller->options.sets, of->vm_name, tag, stored.digest);
+    return cc_kept_may_go(&kept, deletion) ? op_collect_own_tag(of, tag, err) : 0;
 }
 
 int op_expire_tags_with_set(struct op_pass *pass, const char *vm_name, struct cc_err *err) {

@@ -3,6 +3,12 @@ from edits import OP, VK
 
 MUTANTS = [
     {
+        "name": "late-snapshot-takes-an-image",
+        "scenario": "brief-undo-late-snapshot",
+        "why": "a CocoonSnapshot's expiry deletes the tag that a set starts from",
+        "edits": [("cocoon-operator/retention/uses.c", "add_repository(uses, set->agent.image);", "")],
+    },
+    {
         "name": "tag-of-an-unlisted-guest-stays",
         "scenario": "brief-undo-unlisted",
         "why": "a pod that is deleted right after its start leaves its guest in the registry",

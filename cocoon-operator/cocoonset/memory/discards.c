@@ -70,7 +70,7 @@ CC_YIELDS static int hand_over(struct op_pass *pass, const struct cc_guest_statu
     int rc = op_stored_read(of.registry, vm_name, tag, &stored, err);
     if (rc == 0 && !stored.manifest && needs_last_copy(pass, guest)) {
         rc = op_newest_base_read(pass, guest, &stored, err);
-        rc = rc != 0 ? rc : op_keep_as_tag(pass, vm_name, tag, &stored, err);
+        rc = rc != 0 ? rc : op_keep_as_undo(pass, &member, tag, &stored, err);
     }
     if (rc != 0 || !stored.manifest || op_stored_refusal(&stored, &of.user, &pass->arena))
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;

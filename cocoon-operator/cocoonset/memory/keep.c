@@ -101,38 +101,53 @@ int op_keep_as_tag(struct op_pass *pass, const char *vm_name, const char *tag, s
     return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 }
 
+int op_keep_as_undo(struct op_pass *pass, const struct cc_snapshot_member *member, const char *tag,
+                    struct op_stored *stored, struct cc_err *err) {
+    if (stored->manifest)
+        cc_strmap_set(&stored->manifest->annotations, &stored->manifest->arena, CC_ANNOTATION_KEPT_FOR,
+                      cc_arena_printf(&pass->arena, "%s-%s", member->pod_name, tag));
+    return op_keep_as_tag(pass, member->vm_name, tag, stored, err);
+}
+
+/* A tag that exists is left as it is. If 0.8.0 has written it, it lacks the mark, and gets no expiry. */
 CC_YIELDS static int keep_as_discarded_tag(struct op_pass *pass, const struct op_keep *request, struct op_kept *kept,
                                            struct cc_err *err) {
     const struct op_cocoonset_options *options = &pass->controller->options;
     const char *pod_name = request->members->pod_name, *vm_name = request->members->vm_name;
-    const char *tag = kept->name + strlen(pod_name) + 1, *digest = request->members->source_digest;
+    const char *tag = kept->name + strlen(pod_name) + 1;
     const char *subject = cc_arena_printf(&pass->arena, "the discarded guest of pod %s", pod_name);
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
-    int rc = op_stored_read(op_pass_registry(pass), vm_name, digest, &stored, err);
+    int rc = op_stored_read(op_pass_registry(pass), vm_name, tag, &stored, err);
 
     kept->state = OP_KEPT_PENDING;
-    if (rc == 0 && !stored.manifest)
-        return 0;
-    if (rc == 0 && request->reason == OP_KEEP_DISCARDED && op_stored_is_unread(&stored))
-        rc = op_pass_read_back(pass, vm_name, OP_EVENT_SNAPSHOT_NOT_KEPT, subject, &stored, &(bool){0}, err);
-    if (rc == 0 && request->reason != OP_KEEP_REMOVED)
-        rc = op_keep_as_tag(pass, vm_name, tag, &stored, err);
+    if (!stored.manifest && (rc == 0 || cc_snapshot_is_unusable(rc, err))) {
+        rc = op_stored_read(op_pass_registry(pass), vm_name, request->members->source_digest, &stored, err);
+        if (rc == 0 && !stored.manifest)
+            return 0;
+        if (rc == 0 && request->reason == OP_KEEP_DISCARDED && op_stored_is_unread(&stored))
+            rc = op_pass_read_back(pass, vm_name, OP_EVENT_SNAPSHOT_NOT_KEPT, subject, &stored, &(bool){0}, err);
+        if (rc == 0)
+            rc = op_keep_as_undo(pass, request->members, tag, &stored, err);
+    }
     if (rc != 0 || !stored.manifest) {
         *kept = (struct op_kept){OP_KEPT_FAILED, kept->name, .cause = cc_arena_strdup(&pass->arena, err->msg)};
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     }
-    rc = op_retention_record(&options->retention, options->kube, op_pass_registry(pass),
-                             cc_object_key(&pass->set->base.meta, &pass->arena), vm_name, tag, kept->ttl_s, err);
+    bool expires = cc_text_equal(op_stored_annotation(&stored, CC_ANNOTATION_KEPT_FOR), kept->name);
+
+    if (expires)
+        rc = op_retention_record(&options->retention, options->kube, op_pass_registry(pass),
+                                 cc_object_key(&pass->set->base.meta, &pass->arena), vm_name, tag, kept->ttl_s, err);
     if (rc != 0)
         return rc;
     kept->state = OP_KEPT;
     kept->place = cc_arena_printf(&pass->arena, "%s:%s", vm_name, tag);
     kept->advice = cc_arena_printf(&pass->arena, "%s%s", cc_text_or(request->remark, ""),
                                    op_advice_for_tag(pass, pod_name, tag, &stored));
-    op_pass_event(
-        pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
-        "the discarded guest of pod %s gets no CocoonSnapshot, and is kept for %d seconds as %s; %s. Cause: %s",
-        pod_name, (int)kept->ttl_s, kept->place, kept->advice, kept->cause);
+    op_pass_event(pass, CC_EVENT_WARNING, OP_EVENT_SNAPSHOT_NOT_KEPT,
+                  "%s gets no CocoonSnapshot, and is kept%s as %s; %s. Cause: %s", subject,
+                  expires ? cc_arena_printf(&pass->arena, " for %d seconds", (int)kept->ttl_s) : "", kept->place,
+                  kept->advice, kept->cause);
     return 0;
 }
 

@@ -53,6 +53,9 @@ const char *op_keep_name(struct op_pass *pass, const char *pod_name, const char 
  * then describes the copy. It is empty if it was before, or if the registry has lost a blob, which *err then says. */
 CC_YIELDS CC_MUST_USE int op_keep_as_tag(struct op_pass *pass, const char *vm_name, const char *tag,
                                          struct op_stored *stored, struct cc_err *err);
+/* The same with CC_ANNOTATION_KEPT_FOR, so that the tag expires unless that member's CocoonSnapshot has it. */
+CC_YIELDS CC_MUST_USE int op_keep_as_undo(struct op_pass *pass, const struct cc_snapshot_member *member,
+                                          const char *tag, struct op_stored *stored, struct cc_err *err);
 /* cc_snapshot_keep for a :latest that is replaced, with an event. */
 CC_YIELDS CC_MUST_USE int op_keep_as_previous(struct op_pass *pass, const char *vm_name, const char *digest,
                                               bool *ret_is_kept, struct cc_err *err);

@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-#include "cocoonset/pass/pass.h"
+#include "cocoonset/memory/keep.h"
+#include "meta/discarded.h"
 #include "oci/media_types.h"
 #include "oci/snapshot_copy.h"
 #include "retention/collector.h"
@@ -252,7 +253,51 @@ static void a_record_without_its_label_keeps_the_tag(void *arg CC_UNUSED) {
     op_test_end(&t);
 }
 
+/* Keeps the guest in :hibernate while CocoonSnapshots are refused, and returns the number of records. */
+static size_t keep_refused(enum op_keep_reason reason, bool has_tag_of_0_8) {
+    struct op_stored stored cc_cleanup(op_stored_done) = {0};
+    struct cc_snapshot_member member = cc_snapshot_member_empty();
+    struct op_test t;
+    struct op_pass pass;
+    struct op_kept kept;
+
+    op_test_begin(&t, true);
+    t.controller->options.retention = policy;
+    t.controller->options.discard_retention_s = RETENTION_S;
+    op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", NULL);
+    put_owned(&t, "hibernate", "here");
+    fail_requests(&t, "POST", "cocoonsnapshots", 403);
+    ck_assert_int_eq(cc_sleep_ms(1000, NULL), 0);
+    ck_assert_int_eq(op_stored_read(&t.registry, VM_M, "hibernate", &stored, &t.err), 0);
+    op_pass_init(&pass, t.controller, cc_cocoonset_of(cc_cache_get(t.sets, "ns", "demo")));
+    member.pod_name = "demo-0";
+    member.vm_name = VM_M;
+    member.pod_uid = member.source_digest = stored.digest;
+    const char *tag = cc_discarded_tag(stored.digest, &pass.arena);
+
+    if (has_tag_of_0_8)
+        put_owned(&t, tag, "here");
+    for (int reconcile = 0; reconcile < 2; reconcile++) {
+        ck_assert_int_eq(op_keep(&pass, (struct op_keep){reason, &member, .count = 1}, &kept, &t.err), 0);
+        ck_assert(kept.state == OP_KEPT && op_has_tag(&t, VM_M, tag));
+    }
+    size_t records = fake_kube_count(t.api, "configmaps");
+
+    ck_assert_int_eq(op_has_event(&t, "is kept for 600 seconds"), records > 0);
+    op_pass_done(&pass);
+    op_test_end(&t);
+    return records;
+}
+
+/* Its node has written the tag, or its operator was replaced before it had dropped :hibernate. */
+static void a_tag_of_0_8_gets_no_expiry(void *arg CC_UNUSED) {
+    ck_assert_uint_eq(keep_refused(OP_KEEP_DISCARDED, false), 1);
+    ck_assert_uint_eq(keep_refused(OP_KEEP_DISCARDED, true), 0);
+    ck_assert_uint_eq(keep_refused(OP_KEEP_REMOVED, true), 0);
+}
+
 static const cc_fiber_fn cases[] = {an_undo_expires_beside_its_set,
+                                    a_tag_of_0_8_gets_no_expiry,
                                     a_record_without_its_label_keeps_the_tag,
                                     kept_tags_expire_too,
                                     expires_on_time,

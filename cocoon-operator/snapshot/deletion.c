@@ -5,10 +5,10 @@
 #include "snapshot/deletion.h"
 
 #include "base/text.h"
+#include "guest/checkpoint.h"
 #include "kube/patch.h"
 #include "meta/discarded.h"
 #include "meta/kept.h"
-#include "meta/keys.h"
 #include "retention/uses.h"
 #include "store/collect.h"
 #include "store/copies.h"
@@ -28,8 +28,7 @@ int op_snapshot_expire(struct op_snapshot_reconcile *reconcile, struct cc_err *e
 
 bool op_snapshot_is_stray_checkpoint(const struct op_snapshot_reconcile *reconcile) {
     const struct cc_object_meta *meta = &reconcile->first->base.meta;
-    if (reconcile->first->planned_count == 0 || reconcile->status.member_count > 0 ||
-        !cc_text_equal(cc_strmap_text(&meta->labels, CC_KEY_SNAPSHOT_KIND), CC_KIND_CHECKPOINT))
+    if (!op_snapshot_is_kind(reconcile->first, CC_KIND_CHECKPOINT) || reconcile->status.member_count > 0)
         return false;
     const struct cc_object *set =
         cc_cache_get(reconcile->options->sets, meta->namespace, cc_strmap_text(&meta->labels, CC_KEY_SET_NAME));

@@ -103,7 +103,7 @@ static struct op_decision decide(struct run *run, struct op_guest *guest) {
     guest->rebuilds = cc_rebuild_find(&pass->rebuilds, guest->pod_name);
     if (pod && run->decide == op_decide && !pass->was_suspended) {
         guest->keeps_snapshot =
-            op_lacks_first_checkpoint(pass, pod) || op_undo_is_pending(&pass->snapshots, guest->pod_name);
+            op_lacks_first_checkpoint(pass, pod) || op_undo_is_pending(&pass->snapshots, guest->pod_name, "");
         /* Clean-ups that keep failing must not end the reconcile before it has created the missing pods. */
         guest->keeps_snapshot |= run->failures >= FAILURES_MAX / 2 || op_late_copies_are_pending(pass);
         if (cc_pod_is_hibernating(pod) ||

@@ -316,15 +316,8 @@ CC_YIELDS static int prune(struct op_pass *pass, const struct cc_cocoonsnapshot 
     return is_surplus ? op_snapshots_delete(pass, snapshot, err) : 0;
 }
 
-/* In whichever version: the set's finalizer goes next, and nothing would try again. */
-CC_YIELDS static int delete_with_set(struct op_pass *pass, const struct cc_object_meta *meta, struct cc_err *err) {
-    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
-    int rc = cc_kube_delete(pass->controller->options.kube, &ref, &(struct cc_kube_delete_options){meta->uid, -1, NULL},
-                            err);
-    return rc == CC_NOT_FOUND ? 0 : rc;
-}
-
-/* The newest go last, so that no older one takes their place after a crash. */
+/* The newest go last, so that no older one takes their place after a crash. Each goes in whichever version: the set's
+ * finalizer goes next, and nothing would try again. */
 int op_delete_checkpoints(struct op_pass *pass, struct cc_err *err) {
     op_snapshots_list(pass);
     if (!op_pass_registry(pass) || (pass->snapshots.count == 0 && pass->set->checkpoints.interval_s == 0))
@@ -332,14 +325,14 @@ int op_delete_checkpoints(struct op_pass *pass, struct cc_err *err) {
     int rc = op_snapshots_list_checkpoints(pass, err);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++)
         if (!is_last_resort(pass, snapshot_at(pass, i)))
-            rc = delete_with_set(pass, &pass->snapshots.items[i]->meta, err);
+            rc = op_snapshots_delete_at(pass, &pass->snapshots.items[i]->meta, NULL, err);
     for (size_t i = 0; i < pass->snapshots.count && rc == 0; i++) {
         bool is_kept = false;
         if (!is_last_resort(pass, snapshot_at(pass, i)))
             continue;
         rc = op_keep_unsaved_checkpoint(pass, snapshot_at(pass, i), &is_kept, err);
         if (rc == 0 && !is_kept)
-            rc = delete_with_set(pass, &pass->snapshots.items[i]->meta, err);
+            rc = op_snapshots_delete_at(pass, &pass->snapshots.items[i]->meta, NULL, err);
     }
     return rc;
 }

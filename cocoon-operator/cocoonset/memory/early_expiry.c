@@ -86,8 +86,6 @@ CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *s
 
     for (size_t i = 0; i < snapshots->count && rc == 0; i++) {
         const struct cc_object_meta *meta = &snapshots->items[i]->meta;
-        struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
-        struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
         struct cc_kept kept = cc_kept_of_snapshot(cc_cocoonsnapshot_of(snapshots->items[i]));
         struct cc_strlist needed = {0};
 
@@ -97,8 +95,7 @@ CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *s
         rc = find_needed(pass, &needed, err);
         kept.is_needed = cc_strlist_has(&needed, meta->name);
         if (rc == 0 && cc_kept_may_go(&kept, of_set))
-            rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
-        rc = rc == CC_NOT_FOUND ? 0 : rc;
+            rc = op_snapshots_delete_at(pass, meta, meta->resource_version, err);
     }
     return rc;
 }
@@ -106,17 +103,13 @@ CC_YIELDS static int expire(struct op_pass *pass, const struct cc_object_list *s
 /* The API server is asked, because the set's finalizer goes next. */
 int op_expire_with_set(struct op_pass *pass, struct cc_err *err) {
     struct cc_object_list snapshots cc_cleanup(cc_object_list_done) = {0};
-    struct cc_kube_selection selection = {
-        .resource = &cc_cocoonsnapshot_resource,
-        .namespace = op_pass_namespace(pass),
-        .label_selector = cc_arena_printf(&pass->arena, CC_KEY_SET_NAME "=%s", op_pass_set_name(pass))};
 
     op_snapshots_list(pass);
     if (!op_pass_registry(pass) || cc_should_snapshot(pass->set->snapshot_policy, CC_ROLE_IS_MAIN) ||
         (pass->snapshots.count == 0 && json_object_size(pass->memories.entries) == 0 &&
          pass->set->status.loss_count == 0))
         return 0;
-    int rc = op_list_live(pass->controller->options.kube, &selection, &snapshots, err);
+    int rc = op_snapshots_list_live(pass, "", &snapshots, err);
 
     if (rc == 0)
         rc = expire(pass, &snapshots, CC_SET_DELETED_UNSAVED, err);

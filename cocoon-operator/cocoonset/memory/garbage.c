@@ -82,7 +82,7 @@ int op_collect_earlier_pins(struct op_pass *pass, const char *pod_name, const ch
     rc = op_pass_confirm_set(pass, err);
     if (rc == 0 && op_pass_registry(pass))
         rc = op_snapshots_list_live(pass, CC_KIND_DISCARDED, &copies, err);
-    if (rc == 0 && op_undo_is_pending(&copies, pod_name))
+    if (rc == 0 && op_undo_is_pending(&copies, pod_name, ""))
         return cc_err_set(err, CC_UNAVAILABLE, "a CocoonSnapshot is still copying an earlier pin");
     if (rc == 0)
         rc = op_collect_listed_pins(&of, &pins, err);
@@ -103,7 +103,7 @@ int op_collect_discarded(struct op_pass *pass, const char *pod_name, const char 
     if (rc == 0 && !pod)
         rc = op_undo_keep(pass, pod_name, of.vm_name, choice->stored, &note, err);
     bool is_copying =
-        op_undo_other_is_pending(&pass->snapshots, pod_name, op_keep_name(pass, pod_name, choice->stored->id.digest));
+        op_undo_is_pending(&pass->snapshots, pod_name, op_keep_name(pass, pod_name, choice->stored->id.digest));
     if (rc == 0 && note && !is_copying)
         rc = is_copying_displaced_pin(pass, of.vm_name, &is_copying, err);
     if (is_copying)

@@ -30,7 +30,7 @@ static const char *name_of_copies(struct op_pass *pass, const struct op_snapshot
 
 static struct op_snapshot_plan plan_of(struct op_pass *pass, const struct op_keep *request) {
     const struct cc_snapshot_member *first = request->members;
-    struct op_snapshot_plan plan = {.kind = request->reason <= OP_KEEP_DISPLACED ? CC_KIND_DISCARDED
+    struct op_snapshot_plan plan = {.kind = request->reason <= OP_KEEP_REBOOTED  ? CC_KIND_DISCARDED
                                             : request->reason <= OP_KEEP_DELETED ? CC_KIND_DELETED
                                                                                  : CC_KIND_REPLACED,
                                     .members = first,
@@ -40,7 +40,8 @@ static struct op_snapshot_plan plan_of(struct op_pass *pass, const struct op_kee
                                     .is_of_earlier_set = request->reason == OP_KEEP_EARLIER,
                                     .lacks_guest = request->lacks_guest};
 
-    plan.name = request->reason > OP_KEEP_DISPLACED
+    plan.name = request->name ? request->name
+                : request->reason > OP_KEEP_DISPLACED
                     ? name_of_copies(pass, &plan)
                     : op_keep_name(pass, first->pod_name,
                                    request->reason == OP_KEEP_REMOVED ? first->pod_uid : first->source_digest);

@@ -20,6 +20,7 @@ enum op_keep_reason {
     OP_KEEP_REMOVED,   /* a running guest, which has that tag already. So nothing is pending */
     OP_KEEP_DISCARDED, /* a hibernated guest. Its :hibernate stays meanwhile, so its node can repair it */
     OP_KEEP_DISPLACED, /* a pin */
+    OP_KEEP_REBOOTED,  /* a guest that runs on, and is captured. The reboot's own save is its fallback */
     OP_KEEP_EARLIER,   /* an earlier set's :latest. It falls back on `previous-` tags, which do not expire */
     OP_KEEP_DELETED,   /* the set's own :latest, which stays */
     OP_KEEP_REPLACED,  /* the guests before a rollback, which fails without the CocoonSnapshot */
@@ -28,10 +29,11 @@ enum op_keep_reason {
 /* Everything is borrowed. */
 struct op_keep {
     enum op_keep_reason reason;
-    const struct cc_snapshot_member *members; /* each with its source_digest */
+    const struct cc_snapshot_member *members; /* each with its source_digest, unless it is captured */
     size_t count;
     const struct cc_guest_size *size; /* for op_advice_for_snapshot */
     const char *remark;               /* precedes the advice; NULL = none */
+    const char *name;                 /* of the CocoonSnapshot of a capture */
     bool lacks_guest;                 /* CC_KEY_GUEST_UNSAVED */
 };
 /* Valid until the reconcile ends. */

@@ -61,7 +61,7 @@ CC_YIELDS static int sweep(struct op_pass *pass, const char *pod_name, struct cc
     struct cc_mutex *lock = op_vm_lock_of(pass->controller->options.vm_locks, of.vm_name);
 
     if (memory.id.epoch.pod > 0 && owned && op_pod_is_awake(owned->pod) && !op_reclaim_has(&pass->record, of.vm_name) &&
-        !op_undo_is_pending(&pass->snapshots, pod_name))
+        !op_undo_is_pending(&pass->snapshots, pod_name, ""))
         of.pod = owned->pod;
     else if (memory.stage != OP_MEMORY_PINNED)
         return 0;

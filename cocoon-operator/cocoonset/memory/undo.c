@@ -54,18 +54,14 @@ int op_undo_keep_displaced(struct op_pass *pass, const char *pod_name, const cha
     return 0;
 }
 
-bool op_undo_other_is_pending(const struct cc_object_list *snapshots, const char *pod_name, const char *name) {
+bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name, const char *except) {
     for (size_t i = 0; i < snapshots->count; i++) {
         const struct cc_cocoonsnapshot *copy = cc_cocoonsnapshot_of(snapshots->items[i]);
         if (op_snapshot_is_kind(copy, CC_KIND_DISCARDED) && !cc_cocoonsnapshot_is_finished(copy) &&
-            cc_text_equal(copy->planned[0].pod_name, pod_name) && !cc_text_equal(copy->base.meta.name, name))
+            cc_text_equal(copy->planned[0].pod_name, pod_name) && !cc_text_equal(copy->base.meta.name, except))
             return true;
     }
     return false;
-}
-
-bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name) {
-    return op_undo_other_is_pending(snapshots, pod_name, "");
 }
 
 int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *name, const char **ret_note,

@@ -17,10 +17,8 @@ CC_YIELDS CC_MUST_USE int op_undo_keep_displaced(struct op_pass *pass, const cha
  * is "". */
 CC_YIELDS CC_MUST_USE int op_undo_renew(struct op_pass *pass, const char *pod_name, const char *name,
                                         const char **ret_note, struct cc_err *err);
-/* Such a copy is pending. */
-bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name);
-/* The same, apart from the CocoonSnapshot of that name. */
-bool op_undo_other_is_pending(const struct cc_object_list *snapshots, const char *pod_name, const char *name);
+/* Such a copy is pending, apart from the CocoonSnapshot named `except`, which may be "". */
+bool op_undo_is_pending(const struct cc_object_list *snapshots, const char *pod_name, const char *except);
 /* Turns a ready checkpoint of a guest that will not resume into a discarded snapshot, or deletes it if the undo is off.
  */
 CC_YIELDS CC_MUST_USE int op_undo_keep_checkpoint(struct op_pass *pass, const struct cc_cocoonsnapshot *checkpoint,

@@ -72,8 +72,8 @@ int op_snapshots_list_live(struct op_pass *pass, const char *kind, struct cc_obj
     struct cc_kube_selection selection = {
         .resource = &cc_cocoonsnapshot_resource,
         .namespace = op_pass_namespace(pass),
-        .label_selector = cc_arena_printf(&pass->arena, CC_KEY_SET_NAME "=%s," CC_KEY_SNAPSHOT_KIND "=%s",
-                                          op_pass_set_name(pass), kind)};
+        .label_selector = cc_arena_printf(&pass->arena, CC_KEY_SET_NAME "=%s%s%s", op_pass_set_name(pass),
+                                          *kind ? "," CC_KEY_SNAPSHOT_KIND "=" : "", kind)};
     return op_list_live(pass->controller->options.kube, &selection, ret, err);
 }
 
@@ -137,14 +137,19 @@ int op_snapshots_keep_until(struct op_pass *pass, const struct cc_cocoonsnapshot
                                 err);
 }
 
+int op_snapshots_delete_at(struct op_pass *pass, const struct cc_object_meta *meta, const char *version,
+                           struct cc_err *err) {
+    struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, meta->name);
+    int rc = cc_kube_delete(pass->controller->options.kube, &ref,
+                            &(struct cc_kube_delete_options){meta->uid, -1, version}, err);
+    return rc == CC_NOT_FOUND ? 0 : rc;
+}
+
 int op_snapshots_delete(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot, struct cc_err *err) {
-    const struct cc_object_meta *meta = &snapshot->base.meta;
-    struct cc_kube_ref ref = {&cc_cocoonsnapshot_resource, meta->namespace, meta->name, NULL};
-    struct cc_kube_delete_options options = {meta->uid, -1, meta->resource_version};
-    int rc = cc_kube_delete(pass->controller->options.kube, &ref, &options, err);
+    int rc = op_snapshots_delete_at(pass, &snapshot->base.meta, snapshot->base.meta.resource_version, err);
     if (rc == CC_CONFLICT)
         op_pass_recheck_after(pass, OP_REQUEUE_WAIT_MS);
-    return rc == CC_NOT_FOUND || rc == CC_CONFLICT ? 0 : rc;
+    return rc == CC_CONFLICT ? 0 : rc;
 }
 
 struct cc_snapshot_member op_snapshots_member_of_tag(struct op_pass *pass, const char *pod_name, const char *digest) {

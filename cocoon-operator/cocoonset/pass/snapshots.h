@@ -11,7 +11,7 @@
 void op_snapshots_watch(struct op_cocoonset *controller);
 /* Fills pass->snapshots from the cache with those that were taken of the set or of its pods. */
 void op_snapshots_list(struct op_pass *pass);
-/* Those of that kind, from the API server. The caller releases the list. */
+/* Those of that kind, or with "" all that have the set's label, from the API server. The caller releases the list. */
 CC_YIELDS CC_MUST_USE int op_snapshots_list_live(struct op_pass *pass, const char *kind, struct cc_object_list *ret,
                                                  struct cc_err *err);
 /* Replaces pass->snapshots with the set's checkpoints as the API server has them now. */
@@ -29,6 +29,9 @@ CC_YIELDS CC_MUST_USE int op_snapshots_create(struct op_pass *pass, const struct
  * gone or changed. */
 CC_YIELDS CC_MUST_USE int op_snapshots_keep_until(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                                   struct cc_wall until, struct cc_err *err);
+/* CONFLICT unless it has that resource version; NULL = any. One that has gone is no error. */
+CC_YIELDS CC_MUST_USE int op_snapshots_delete_at(struct op_pass *pass, const struct cc_object_meta *meta,
+                                                 const char *version, struct cc_err *err);
 /* Only the version that was read. One that has changed or gone is no error. */
 CC_YIELDS CC_MUST_USE int op_snapshots_delete(struct op_pass *pass, const struct cc_cocoonsnapshot *snapshot,
                                               struct cc_err *err);

@@ -52,25 +52,15 @@ CC_YIELDS static int begin(struct op_reboot_step *step, const char *vm_id, struc
     return op_reboot_store(step, OP_REBOOT_SYNCING, why, NULL, err);
 }
 
-/* *ret_is_refused: a quota or a policy has refused it, and not just a second create of one that the cache lacks. */
 CC_YIELDS static int create(struct op_reboot_step *step, bool *ret_is_refused, struct cc_err *err) {
-    struct op_pass *pass = step->pass;
     struct cc_snapshot_member member = op_member_of_pod(step->main->pod);
-    const struct op_snapshot_plan plan = {.name = step->next.undo,
-                                          .kind = CC_KIND_DISCARDED,
-                                          .members = &member,
-                                          .count = 1,
-                                          .ttl_s = pass->controller->options.discard_retention_s};
-    const struct cc_kube_ref ref = op_pass_ref(pass, &cc_cocoonsnapshot_resource, plan.name);
+    struct op_kept kept;
 
     member.vm_id = step->next.undo_vm;
-    int rc = op_snapshots_create(pass, &plan, err);
+    int rc = op_keep(step->pass, (struct op_keep){OP_KEEP_REBOOTED, &member, 1, .name = step->next.undo}, &kept, err);
 
-    if (!op_is_refusal(rc, err))
-        return rc;
-    rc = cc_kube_get(pass->controller->options.kube, &ref, NULL, err);
-    *ret_is_refused = rc == CC_NOT_FOUND;
-    return *ret_is_refused ? 0 : rc;
+    *ret_is_refused = kept.state == OP_KEPT_REFUSED;
+    return rc;
 }
 
 CC_YIELDS static int follow(struct op_reboot_step *step, struct cc_err *err) {

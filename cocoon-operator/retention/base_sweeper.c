@@ -20,6 +20,7 @@
 #include "oci/late_write.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
+#include "retention/tag_reports.h"
 #include "store/collect.h"
 #include "store/copies.h"
 
@@ -107,23 +108,40 @@ CC_YIELDS static int delete_if_ownerless(const struct op_base_sweeper *sweeper, 
     return rc != 0 || has_owner ? rc : op_collect_base(&of, tag, err);
 }
 
+/* The name of a discarded guest's CocoonSnapshot ends with its tag. */
+static bool is_claimed(const struct op_base_sweeper *sweeper, const char *namespace, const char *tag) {
+    struct cc_object_list all cc_cleanup(cc_object_list_done) = {0};
+
+    cc_cache_list(sweeper->snapshots, &all);
+    for (size_t i = 0; i < all.count; i++)
+        if (cc_text_equal(all.items[i]->meta.namespace, namespace) && cc_text_ends_with(all.items[i]->meta.name, tag))
+            return true;
+    return false;
+}
+
 /* A copy has the annotation of its source, which names another tag. */
-CC_YIELDS static int expire_if_unclaimed(const struct op_base_sweeper *sweeper, const char *repository, const char *tag,
-                                         struct cc_arena *arena, struct cc_err *err) {
+CC_YIELDS static int adopt_if_unclaimed(const struct op_base_sweeper *sweeper, const char *repository, const char *tag,
+                                        struct cc_arena *arena, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     int rc = op_stored_read(sweeper->registry, repository, tag, &stored, err);
-    const char *name = op_stored_annotation(&stored, CC_ANNOTATION_KEPT_FOR);
-    const char *namespace = op_stored_annotation(&stored, CC_ANNOTATION_OWNER_NAMESPACE);
-    const char *set =
-        cc_arena_printf(arena, "%s/%s", namespace, op_stored_annotation(&stored, CC_ANNOTATION_OWNER_SET));
-    const struct cc_object *snapshot = cc_cache_get(sweeper->snapshots, namespace, name);
-    bool is_unclaimed = !snapshot && cc_text_ends_with(name, tag);
+    const struct cc_kube_ref ref = {&cc_cocoonset_resource,
+                                    op_stored_annotation(&stored, CC_ANNOTATION_OWNER_NAMESPACE),
+                                    op_stored_annotation(&stored, CC_ANNOTATION_OWNER_SET), NULL};
 
-    cc_object_unref(snapshot);
-    if (!is_unclaimed)
+    if (!stored.manifest || is_claimed(sweeper, ref.namespace, tag))
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
-    return op_retention_record(&sweeper->retention, sweeper->kube, sweeper->registry, set, repository, tag,
-                               sweeper->discard_retention_s > 0 ? sweeper->discard_retention_s : 1, err);
+    const struct cc_object *set = cc_cache_get(sweeper->sets, ref.namespace, ref.name);
+    json_t *report cc_cleanup(cc_json_decref_p) =
+        set ? op_tag_report(cc_cocoonset_of(set), repository, tag, &stored) : NULL;
+
+    cc_object_unref(set);
+    if (cc_text_ends_with(op_stored_annotation(&stored, CC_ANNOTATION_KEPT_FOR), tag))
+        rc = op_retention_record(&sweeper->retention, sweeper->kube, sweeper->registry,
+                                 cc_arena_printf(arena, "%s/%s", ref.namespace, ref.name), repository, tag,
+                                 sweeper->discard_retention_s > 0 ? sweeper->discard_retention_s : 1, err);
+    if (rc == 0 && report)
+        rc = cc_kube_patch(sweeper->kube, &ref, CC_PATCH_MERGE, report, NULL, err);
+    return op_is_refusal(rc, err) ? 0 : rc;
 }
 
 CC_YIELDS static int sweep(const struct op_base_sweeper *sweeper, const char *repository, struct cc_err *err) {
@@ -135,7 +153,7 @@ CC_YIELDS static int sweep(const struct op_base_sweeper *sweeper, const char *re
         if (cc_text_starts_with(tags.items[i], CC_TAG_BASE))
             rc = delete_if_ownerless(sweeper, repository, tags.items[i], err);
         else if (cc_text_starts_with(tags.items[i], CC_KIND_DISCARDED "-"))
-            rc = expire_if_unclaimed(sweeper, repository, tags.items[i], &arena, err);
+            rc = adopt_if_unclaimed(sweeper, repository, tags.items[i], &arena, err);
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 

@@ -4,7 +4,7 @@
  * the base of a set that exists.
  *
  * A node also saves a deleted pod's guest that no status has listed as running, and which so gets no CocoonSnapshot.
- * The sweep gives such a tag its expiry. */
+ * The sweep gives such a tag its expiry, and reports every tag without a CocoonSnapshot (tag_reports.h). */
 #ifndef OP_RETENTION_BASE_SWEEPER_H
 #define OP_RETENTION_BASE_SWEEPER_H
 

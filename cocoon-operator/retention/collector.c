@@ -6,6 +6,7 @@
 #include "meta/kept.h"
 #include "obs/log.h"
 #include "oci/reference.h"
+#include "retention/tag_reports.h"
 #include "retention/uses.h"
 #include "store/collect.h"
 #include "store/copies.h"
@@ -89,6 +90,8 @@ CC_YIELDS static int expire(const struct op_collector *collector, const struct o
     if (rc == 0 && cc_text_equal(record->tag, CC_TAG_LATEST))
         rc = op_retention_record_kept(&collector->policy, collector->kube, collector->registry, record->set,
                                       record->vm_name, err);
+    if (rc == 0 && cc_wall_is_set(record->expires))
+        rc = op_tag_report_remove(collector->kube, record, err);
     if (rc != 0)
         return rc;
     struct cc_kube_ref ref = {&op_retention_record_resource, collector->policy.namespace, record->name, NULL};

@@ -42,6 +42,8 @@ static const char *name_losses(struct kc_app *app, const struct kc_target *targe
             !cc_strlist_has(staying, snapshot->meta.name))
             cc_strlist_add(&names, &app->arena, snapshot->meta.name);
     }
+    for (size_t i = 0; i < target->tags.count; i++)
+        cc_strlist_add(&names, &app->arena, target->tags.items[i]);
     return clause(app, "go with it", &names, SIZE_MAX);
 }
 

@@ -7,7 +7,8 @@
 #include "kube/watch_cache.h"
 
 bool kc_is_owned_by(const struct cc_object *object, const char *uid);
-/* Names each snapshot that may go, or is "". The operator spares one from which another set or a pool starts. */
+/* Names each snapshot and tag that may go, or is "". The operator spares one from which another set or a pool starts.
+ */
 const char *kc_remains_predict(struct kc_app *app, const struct kc_target *target, const struct cc_object_list *before);
 /* For a target whose set is gone: what has become of its guest and its snapshots. */
 CC_YIELDS const char *kc_remains_describe(struct kc_app *app, const struct kc_target *target,

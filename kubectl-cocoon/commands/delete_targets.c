@@ -1,6 +1,7 @@
 #include "commands/delete_targets.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include "api/cocoonpool.h"
 #include "api/cocoonsnapshot.h"
@@ -9,6 +10,7 @@
 #include "cluster/builds.h"
 #include "cluster/cluster.h"
 #include "commands/sandbox_list.h"
+#include "meta/kept.h"
 #include "meta/vm_spec.h"
 
 void kc_targets_done(struct kc_targets *targets) {
@@ -39,6 +41,21 @@ static struct kc_target target_of(struct kc_app *app, const struct cc_kube_resou
                               .uid = cc_arena_strdup(&app->arena, meta->uid)};
 }
 
+/* A set that was made from a backup also has the reports of the earlier one. */
+static void add_kept_tags(struct kc_app *app, const struct cc_cocoonset *set, struct cc_strlist *tags) {
+    const char *own = cc_arena_printf(&app->arena, "%s/", set->base.meta.uid);
+
+    for (size_t i = 0; i < set->base.meta.annotations.count; i++) {
+        const struct cc_pair *report = &set->base.meta.annotations.items[i];
+
+        if (cc_text_starts_with(report->key, CC_KEY_KEPT_TAG_PREFIX) && cc_text_starts_with(report->value, own) &&
+            !cc_should_keep_latest(set, report->value + strlen(own)))
+            cc_strlist_add(tags, &app->arena,
+                           cc_arena_printf(&app->arena, "%s:%s", report->value + strlen(own),
+                                           report->key + strlen(CC_KEY_KEPT_TAG_PREFIX)));
+    }
+}
+
 static void add_sandbox(struct kc_app *app, const struct kc_sandbox *sandbox, struct kc_targets *targets) {
     const struct cc_cocoonset *set = sandbox->set;
     struct kc_target target =
@@ -48,6 +65,7 @@ static void add_sandbox(struct kc_app *app, const struct kc_sandbox *sandbox, st
         target.set_name = cc_arena_strdup(&app->arena, set->base.meta.name);
         target.set_uid = cc_arena_strdup(&app->arena, set->base.meta.uid);
         target.keeps_latest = cc_should_snapshot(set->snapshot_policy, CC_ROLE_IS_MAIN);
+        add_kept_tags(app, set, &target.tags);
     }
     add(targets, &target);
 }

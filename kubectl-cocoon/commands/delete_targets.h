@@ -10,6 +10,7 @@ struct kc_target {
     const char *name, *uid;
     const char *set_name, *set_uid; /* of a sandbox; NULL = it has no set */
     bool keeps_latest;              /* that set's snapshotPolicy */
+    struct cc_strlist tags;         /* "<vm>:<tag>" of the guests without a CocoonSnapshot that go with that set */
     const char *label;              /* of a build that has other names too: only this label is removed */
     struct cc_err error;            /* why the name stands for nothing; then only the name is set */
 };

@@ -8,6 +8,8 @@
 /* "true" on a deleted set's CocoonSnapshot if a running guest was not saved, as on a dead host. It then lacks that
  * guest, or has an earlier one in its place. Only messages depend on it. */
 #define CC_KEY_GUEST_UNSAVED "cocoonset.cocoonstack.io/guest-unsaved"
+/* On a CocoonSet, followed by a tag that has no CocoonSnapshot: "<the set's UID>/<VM name>". Likewise for messages. */
+#define CC_KEY_KEPT_TAG_PREFIX "kept-tag.cocoonstack.io/"
 
 /* Strings are borrowed. */
 struct cc_kept {

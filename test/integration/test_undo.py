@@ -128,9 +128,11 @@ def operators_tag_goes_with_the_sandbox(case):
     case.suspend()
     case.edit(suspend=False, agent={"image": TOOLBOX_IMAGE})
     case.await_loss("demo-0", "ImageChanged")
-    expect("discarded tags", sum(tag.startswith("discarded-") for tag in tags(case)), 1)
+    [tag] = [tag for tag in tags(case) if tag.startswith("discarded-")]
     case.await_running()
-    case.delete()
+    user = User(case.cluster, case.namespace)
+    for words in (["--dry-run"], []):
+        expect_in("the result", f"these snapshots go with it: {case.vm_name()}:{tag}", plugin(user, "delete", "demo", *words))
     wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
 
 

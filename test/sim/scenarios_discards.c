@@ -161,6 +161,13 @@ static void story_without_operator(struct sim_world *world) {
     story_delete_set(world);
 }
 
+static bool is_reported(const struct sim_world *world, const struct guest *guest) {
+    char key[80];
+
+    snprintf(key, sizeof key, "kept-tag.cocoonstack.io/%s", guest->tag);
+    return *sim_annotation(sim_set(world, "a"), key);
+}
+
 static void story_full_quota(struct sim_world *world) {
     story_create(world, &(struct sim_set_spec){.policy = "until-deleted"});
     struct guest guest = note(world, "a-0");
@@ -170,6 +177,7 @@ static void story_full_quota(struct sim_world *world) {
     story_settle(world);
     expect(world, is_under(world, &guest, guest.tag), "a tag has the guest");
     expect_command(world, guest.tag);
+    expect(world, is_reported(world, &guest), "the set names the tag");
     story_delete_set(world);
 }
 
@@ -183,6 +191,7 @@ static void story_tags_expire(struct sim_world *world) {
     sim_sleep(world, world->undo_s * 1000 / 4);
     expect(world, !is_plain(world) || is_under(world, &guest, guest.tag), "a tag has the running guest");
     story_settle(world);
+    expect(world, !is_plain(world) || !is_reported(world, &guest), "the set no longer names the expired tag");
     story_suspend(world, true);
     story_settle(world);
     sim_user_patch_set(world, "a", "{'spec':{'suspend':false,'agent':{'image':'r/y:2'}}}");
@@ -240,6 +249,9 @@ static void story_unlisted_guest(struct sim_world *world) {
     sim_user_delete_pod(world, "a-0");
     sim_sleep(world, HOLD_MS / 4);
     expect(world, !is_plain(world) || is_under(world, &guest, guest.tag), "the node saves the guest");
+    for (int s = 0; s < 600 && is_under(world, &guest, guest.tag) && !is_reported(world, &guest); s++)
+        sim_sleep(world, 1000);
+    expect(world, !is_plain(world) || is_reported(world, &guest), "the set names the tag");
     story_settle(world);
     story_delete_set(world);
 }

@@ -60,7 +60,9 @@ spec:
       {{ $now }}Changed.filter(k, {{ $isOurs }} && !(
       {{- range $table.rows }}
       {{- if and (eq .kind $kind) (eq .place $place) }}
-      {{- if eq .users "restore" }}
+      {{- if and (eq .users "restore") (hasSuffix "/" .key) }}
+      (k.startsWith('{{ .key }}') && (request.operation == 'CREATE' || variables.applied.contains('"{{ .key }}'))) ||
+      {{- else if eq .users "restore" }}
       (k == '{{ .key }}' && (request.operation == 'CREATE' || variables.applied.contains('"{{ .key }}"'))) ||
       {{- else if hasPrefix "=" .users }}
       (k == '{{ .key }}' && {{ $now }}[?k].orValue('') == '{{ trimPrefix "=" .users }}') ||

@@ -6,13 +6,12 @@
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/pass/snapshots.h"
 #include "kube/cached_patch.h"
-#include "meta/discarded.h"
 #include "meta/kept.h"
 #include "meta/keys.h"
-#include "meta/pod_origin.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
 #include "pods/live.h"
+#include "retention/tag_reports.h"
 #include "retention/uses.h"
 #include "store/copies.h"
 
@@ -116,7 +115,6 @@ int op_expire_with_set(struct op_pass *pass, struct cc_err *err) {
     return rc == 0 ? 0 : cc_err_wrap(err, "delete the discarded and replaced snapshots");
 }
 
-/* The tag is a node's or the operator's. One that names no set may be an earlier set's, and stays. */
 CC_YIELDS static int expire_tag(struct op_pass *pass, struct op_collection *of, const char *tag, struct cc_err *err) {
     struct op_stored stored cc_cleanup(op_stored_done) = {0};
     const struct cc_kept_event deletion = {.set_uid = pass->set->base.meta.uid, .set = CC_SET_DELETED_UNSAVED};
@@ -124,12 +122,10 @@ CC_YIELDS static int expire_tag(struct op_pass *pass, struct op_collection *of, 
 
     if (rc != 0 || !stored.manifest)
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
-    const struct cc_position position = cc_position_of_manifest(&stored.manifest->annotations);
-    struct cc_kept kept = {op_stored_annotation(&stored, OP_ANNOTATION_DISCARDED_BY), .reason = CC_KIND_DISCARDED};
+    const struct cc_kept kept = {
+        op_discarded_owner(&stored, tag), CC_KIND_DISCARDED,
+        .is_needed = op_is_image_of_a_set(pass->controller->options.sets, of->vm_name, tag, stored.digest)};
 
-    if (!*kept.owner && cc_text_equal(tag, cc_discarded_tag(position.pod_uid, &pass->arena)))
-        kept.owner = op_stored_annotation(&stored, CC_ANNOTATION_SET_UID);
-    kept.is_needed = op_is_image_of_a_set(pass->controller->options.sets, of->vm_name, tag, stored.digest);
     return cc_kept_may_go(&kept, deletion) ? op_collect_own_tag(of, tag, err) : 0;
 }
 

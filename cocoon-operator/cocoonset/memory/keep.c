@@ -2,13 +2,16 @@
 
 #include <string.h>
 
+#include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/advice.h"
 #include "cocoonset/memory/deferred_read.h"
+#include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/discarded.h"
 #include "meta/keys.h"
 #include "oci/kept_tags.h"
+#include "retention/tag_reports.h"
 
 #define REPLACED_TTL_MIN_S 86400 /* also where the undo for discards is shorter or off */
 #define COPY_PATIENCE_MS ((OP_REPAIR_PATIENCE_S + 600) * INT64_C(1000)) /* the copy itself may wait for a repair */
@@ -110,6 +113,14 @@ int op_keep_as_undo(struct op_pass *pass, const struct cc_snapshot_member *membe
     return op_keep_as_tag(pass, member->vm_name, tag, stored, err);
 }
 
+CC_YIELDS static int report_tag(struct op_pass *pass, const char *vm_name, const char *tag,
+                                const struct op_stored *stored, struct cc_err *err) {
+    json_t *patch cc_cleanup(cc_json_decref_p) = op_tag_report(pass->set, vm_name, tag, stored);
+    int rc = patch ? op_pass_patch_set(pass, NULL, patch, err) : 0;
+
+    return op_is_refusal(rc, err) ? 0 : rc;
+}
+
 /* A tag that exists is left as it is. If 0.8.0 has written it, it lacks the mark, and gets no expiry. */
 CC_YIELDS static int keep_as_discarded_tag(struct op_pass *pass, const struct op_keep *request, struct op_kept *kept,
                                            struct cc_err *err) {
@@ -139,6 +150,8 @@ CC_YIELDS static int keep_as_discarded_tag(struct op_pass *pass, const struct op
     if (expires)
         rc = op_retention_record(&options->retention, options->kube, op_pass_registry(pass),
                                  cc_object_key(&pass->set->base.meta, &pass->arena), vm_name, tag, kept->ttl_s, err);
+    if (rc == 0)
+        rc = report_tag(pass, vm_name, tag, &stored, err);
     if (rc != 0)
         return rc;
     kept->state = OP_KEPT;

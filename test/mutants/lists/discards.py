@@ -12,7 +12,7 @@ MUTANTS = [
         "name": "tag-of-an-unlisted-guest-stays",
         "scenario": "brief-undo-unlisted",
         "why": "a pod that is deleted right after its start leaves its guest in the registry",
-        "edits": [("cocoon-operator/retention/base_sweeper.c", "if (!is_unclaimed)", "if (!is_unclaimed || set)")],
+        "edits": [("cocoon-operator/retention/base_sweeper.c", "CC_ANNOTATION_KEPT_FOR), tag))", "CC_ANNOTATION_KEPT_FOR), repository))")],
     },
     {
         "name": "kept-tag-expires-early",

@@ -358,6 +358,21 @@ START_TEST(delete__names_the_snapshots_that_go) {
 }
 END_TEST
 
+/* The first tag is that of the set from whose backup this one was made. */
+START_TEST(delete__names_the_tags_that_go) {
+    ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "dev",
+                              "{'metadata':{'annotations':{'kept-tag.cocoonstack.io/discarded-0':'uid-other/vm',"
+                              "'kept-tag.cocoonstack.io/discarded-1':'uid-dev/vm'}}}"));
+    ck_assert_int_eq(run("delete dev --dry-run"), 0);
+    ck_assert_str_eq(the.out, KC_SET_TYPE "/dev deleted (server dry run)\n");
+    ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "dev", "{'spec':{'snapshotPolicy':'until-deleted'}}"));
+    for (int is_real = 0; is_real < 2; is_real++) {
+        ck_assert_int_eq(run(is_real ? "delete dev" : "delete dev --dry-run"), 0);
+        ck_assert_msg(cc_text_contains(the.out, "; these snapshots go with it: vm:discarded-1"), "%s", the.out);
+    }
+}
+END_TEST
+
 START_TEST(delete__promises_only_the_save_of_this_set) {
     put_kept("saved", "deleted", _i ? "uid-dev" : "uid-other", "");
     ck_assert_int_eq(run("delete dev"), 0);
@@ -434,6 +449,7 @@ int main(void) {
     tcase_add_test(tests, builds__the_highest_number_wins_unless_a_snapshot_has_the_name);
     tcase_add_test(tests, builds__a_fork_prefers_the_sandbox_of_that_name);
     tcase_add_test(tests, delete__names_the_snapshots_that_go);
+    tcase_add_test(tests, delete__names_the_tags_that_go);
     tcase_add_loop_test(tests, delete__promises_only_the_save_of_this_set, 0, 2);
     tcase_add_loop_test(tests, advice__deletes_nothing_after_a_lost_response, 0, 2);
     tcase_add_test(tests, delete__keeps_a_build_until_its_last_name_goes);

@@ -130,6 +130,7 @@ SUITES = [
     integration("egress", CI, Timed(25), FIREWALL, needs="firewall"),
     integration("tooling", CI, Timed(5), f"hack/preflight hack/python hack/kube hack/deps {MAKE_UP}", prepare=(PACKAGES,), needs=""),
     integration("debian-root", CI, Timed(5), f"hack/in-root hack/root/ Makefile {MAKE_UP}", prepare=(PACKAGES,)),
+    integration("advice", CI, Timed(1), f"{PLUGIN} {OP} {CLIENT} {LIB}upgrade/", prepare=(PACKAGES, PROGRAMS), needs=""),
     integration("table", CI, Timed(5), "test/ hack/checks/ hack/help Makefile", prepare=(), needs=""),
 
     # --- the short forms of installations and of the tests with real guests
@@ -169,6 +170,7 @@ SUITES = [
     integration("record", RELEASE, Timed(90), f"{OP}guest/ {OP}cocoonset/memory/", group="state", samples=ci(50, "host_is_down")),
     integration("undo", RELEASE, Timed(40), f"{VK}provider/ops/discard {OP}cocoonset/memory/discards {OP}cocoonset/memory/keep {PLUGIN}commands/delete",
                 samples=ci(60, "deleted_pod_comes_back fork_has_the_earlier_program advice_keeps_the_undo")),
+    integration("advice-commands", CI, Timed(40), f"{PLUGIN}commands/ test/cluster/advice.py"),
     integration("ownership", RELEASE, Timed(90), f"{LIB}meta/snapshot {OP}cocoonset/memory/ {OP}retention/", group="state",
                 samples=ci(50, "clone_from_another_namespace")),
     integration("named-snapshots", RELEASE, Timed(90), f"{OP}snapshot/ {OP}cocoonset/requests/", group="state",

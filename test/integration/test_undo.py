@@ -6,6 +6,7 @@ import shlex
 import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
+from advice import COMMAND
 from cases import IMAGE, PATIENCE, SET, TOOLBOX_IMAGE, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import enter_namespace, wait
 from host import write_conflists
@@ -38,7 +39,7 @@ def deleted_pod_comes_back(case):
 
 
 PROGRAM = {"command": ["sh", "-c"], "args": ["exec sleep 999"], "workingDir": "/tmp", "readinessProbe": {"exec": {"command": ["true"]}}}
-COMMAND = "vm.cocoonstack.io/command"
+COMMAND_KEY = "vm.cocoonstack.io/command"
 
 
 def program_of(spec):
@@ -71,7 +72,7 @@ def fork_has_the_earlier_program(case):
     """The snapshot's command is that of the pod's last version, so the edit has not reached that pod."""
     guest, program, (_, name, fork) = edit_image_and_command(case)
     user = User(case.cluster, case.namespace)
-    patch = {"metadata": {"annotations": {COMMAND: "{}"}}}
+    patch = {"metadata": {"annotations": {COMMAND_KEY: "{}"}}}
     expect("a user writes the command", user.api.call("PATCH", f"{case.snapshots}/{name}", patch, "application/merge-patch+json")[0], 403)
     expect_fork(case, user, ("fork", name, fork), guest, program)
 
@@ -136,11 +137,15 @@ def operators_tag_goes_with_the_sandbox(case):
     wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
 
 
+def run(user, words, *flags):
+    plugin(user, *words[2:], *flags) if words[1] == "cocoon" else user.kubectl(*words[1:])
+
+
 def follow(user, message):
     """Runs each command that the message recommends, and returns their words."""
-    commands = [shlex.split(text) for text in re.findall(r"`(kubectl [^`]*)`", message)]
+    commands = [shlex.split("".join(groups)) for groups in COMMAND.findall(message)]
     for words in commands:
-        plugin(user, *words[2:]) if words[1] == "cocoon" else user.kubectl(*words[1:])
+        run(user, words)
     return commands
 
 

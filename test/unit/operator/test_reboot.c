@@ -889,12 +889,18 @@ START_TEST(edit__waits_for_its_copy_only_for_a_limited_time) {
 }
 END_TEST
 
+/* The stopped guest does not wait for a CocoonSnapshot, and a tag keeps its save. */
 static void undo_is_refused(void *status) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {};
     struct op_test t;
 
     begin_with_undo(&t, *(const int *)status);
     reconcile(&t);
     ck_assert(op_is_flagged(&t, "demo-0", CC_KEY_HIBERNATE));
+    op_annotate(&t, "pods", "demo-0", CC_KEY_SYNC_RESULT, "r1 true");
+    save(&t, CC_ANNOTATION_SYNCED_FOR, "r1");
+    expect_status(&t, "Rebooting", "Booting");
+    ck_assert(op_has_tag(&t, VM_M, cc_discarded_tag(cc_memory_registry_tag(t.store, VM_M, "hibernate"), &arena)));
     end(&t);
 }
 

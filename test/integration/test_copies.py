@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, VM, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
 from tenants import TenantCluster, User, attempt, refusal  # noqa: E402
 from test_incremental import DATA, DELTA, blob_path, memory_of, moved, plugin, start_with_data, write_data  # noqa: E402
@@ -132,6 +132,8 @@ def deleted_set(case):
     node = case.add_node(**COPYING)
     case.start(cocoonset(), cocoonset("discardable", disruptionPolicy="discard"))
     await_next_copy(case)
+    described = case.kubectl("get", "crd", f"cocoonsets.{SET[:-1]}", "-o=jsonpath={..openAPIV3Schema.properties.spec.properties.snapshotPolicy.description}")
+    expect_in("the description of snapshotPolicy, which is never for this guest", "periodic copies under each policy", described)
     node.faults("snapshot.export * hang 600000\n")
     wait("an upload hangs", PATIENCE, lambda: "cocoon_vk_copies_overdue 1\n" in case.cluster.metrics(node))
     wait("doctor names no failure", PATIENCE, lambda: "none of these copies has failed" in doctor(case))

@@ -152,6 +152,51 @@ static void stop_and_cancel(struct provider_bench *bench) {
     ck_assert(is_running);
 }
 
+#define OWN_COMMAND CC_KEY_COMMAND "={\\'command\\':[\\'serve\\']}"
+
+/* As cocoon-guest, which leaves a pod's earlier command running when the pod asks for the image's program. */
+static const char *running;
+
+static int follow_orders(void *host CC_UNUSED, const char *vm_name CC_UNUSED, const char *const *argv, size_t argc,
+                         struct cc_buf *output CC_UNUSED) {
+    if (argc < 2 || !cc_text_equal(argv[1], "ensure"))
+        return 0;
+    if (cc_text_equal(argv[argc - 1], "none"))
+        running = "nothing";
+    else if (cc_text_equal(argv[argc - 1], "serve"))
+        running = "the command";
+    else if (!cc_text_equal(running, "the command"))
+        running = "the image's program";
+    return VK_COMMAND_RUNNING;
+}
+
+static bool is_reverted;
+
+static void remove_command_and_cancel(struct provider_bench *bench) {
+    running = "nothing";
+    make_and_request_sync(bench, true, follow_orders);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", OWN_COMMAND, NULL), 0);
+    provider_bench_sleep(5000);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_COMMAND, NULL), 0);
+    provider_bench_sleep(5000);
+    ck_assert_str_eq(running, "the command");
+    fake_host_fail_always(bench->host, "vm hibernate", (struct fake_fault){.kind = FAKE_FAIL});
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE "=true", NULL), 0);
+    provider_bench_sleep(120000);
+    ck_assert_str_eq(running, "nothing");
+    if (is_reverted)
+        ck_assert_int_eq(provider_bench_change(bench, "demo-0", OWN_COMMAND, NULL), 0);
+    ck_assert_int_eq(provider_bench_change(bench, "demo-0", CC_KEY_HIBERNATE, NULL), 0);
+    provider_bench_sleep(5000);
+    ck_assert_str_eq(running, is_reverted ? "the command" : "the image's program");
+}
+
+START_TEST(command__after_a_cancel_is_what_the_spec_says_then) {
+    is_reverted = _i;
+    provider_bench_run(&(struct provider_bench_options){0}, remove_command_and_cancel);
+}
+END_TEST
+
 START_TEST(command__ends_before_the_sync_and_returns_after_a_cancel) {
     stop = &stops[_i];
     provider_bench_run(&(struct provider_bench_options){0}, stop_and_cancel);
@@ -177,5 +222,6 @@ int main(void) {
     tcase_add_loop_test(tcase, sync__precedes_the_save_and_is_reported, 0, CC_ARRAY_LENGTH(guests));
     tcase_add_loop_test(tcase, slow_save__keeps_the_freeze_or_is_repeated, 0, CC_ARRAY_LENGTH(slow_saves));
     tcase_add_loop_test(tcase, command__ends_before_the_sync_and_returns_after_a_cancel, 0, CC_ARRAY_LENGTH(stops));
+    tcase_add_loop_test(tcase, command__after_a_cancel_is_what_the_spec_says_then, 0, 2);
     return cc_test_main("provider reboot", tcase);
 }

@@ -89,8 +89,7 @@ def lost_data_is_loaded_again(case):
     folder.mkdir()
     (folder / "file").write_text(case.namespace)
     admin.image("load", "./data", "data:1", "-n", case.namespace)
-    data = f"{case.cluster.oci_registry}/namespaces/{case.namespace}/data:1"  # a lost short name is looked up on Docker Hub
-    scene.boot("demo", scene.publish("app"), mounts=[{"image": data, "mountPath": "/data"}])
+    scene.boot("demo", scene.publish("app"), mounts=[{"image": "data:1", "mountPath": "/data"}])
     guests, mounted = case.boot_ids(), case.pods()["demo-0"]["metadata"]["annotations"][VM + "mounted"]
     case.edit(hibernatePolicy="release")
     case.suspend()
@@ -99,7 +98,7 @@ def lost_data_is_loaded_again(case):
         [lost] = stored.rglob(pattern)
         shutil.rmtree(lost)
     case.edit(suspend=False, nodeName=other.name)
-    scene.await_message("demo", f"or load the same files as {data} again")
+    scene.await_message("demo", "or load the same files as data:1 again (preparing it again: Docker Hub is not asked")
     admin.image("load", "./data", "data:1", "-n", case.namespace)
     case.await_running_on(other)
     case.expect_kept(guests)

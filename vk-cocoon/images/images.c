@@ -428,18 +428,33 @@ CC_YIELDS static int prepare_same(struct job *job, const struct vk_image_access 
     return rc != 0 ? rc : check_durable(job->images, job->prepared, err);
 }
 
+/* A name without a host leads to Docker Hub once the snapshot registry has lost its loaded image. That name may be
+ * private, so it is sent only if this host has had the prepared image from that very repository. origin may be NULL. */
+static bool may_reveal_loaded_name(struct job *job, const struct vk_image_access *access, const char *origin) {
+    struct cc_image_ref name, known;
+
+    if (!job->images->options.sources.own || cc_image_ref_parse(access->name, &job->arena, &name, NULL) != 0 ||
+        !name.relative)
+        return false;
+    return !origin || cc_image_ref_parse(origin, &job->arena, &known, NULL) != 0 ||
+           !cc_text_equal(known.host, name.host) || !cc_text_equal(known.repository, name.repository);
+}
+
 /* A guest keeps its image when its namespace loses the right to it. But a pod's word is no proof of that image, so only
  * an origin that this host has recorded is exempt. If that is gone, the name may lead to the same files again. */
 CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
     struct job *job = arg;
     struct vk_images *images = job->images;
-    struct vk_image_access access = {.name = cached(job, VK_IMAGE_ORIGINS, job->prepared), .is_given = true};
-    int rc = access.name ? prepare_same(job, &access, err) : CC_NOT_FOUND;
+    const char *origin = cached(job, VK_IMAGE_ORIGINS, job->prepared);
+    struct vk_image_access access = {.name = origin, .is_given = true};
+    int rc = origin ? prepare_same(job, &access, err) : CC_NOT_FOUND;
 
     if (rc == 0 || rc == CC_CANCELED || !*job->image)
         return rc;
     rc = vk_image_admit(&images->options.sources, &images->cache, job->namespace, job->image, false, &job->arena,
                         &access, err);
+    if (rc == 0 && may_reveal_loaded_name(job, &access, origin))
+        return cc_err_set(err, CC_NOT_FOUND, "Docker Hub is not asked for a name that may have been loaded");
     return rc != 0 ? rc : prepare_same(job, &access, err);
 }
 
@@ -461,16 +476,20 @@ CC_YIELDS static int repair(struct vk_images *images, const char *namespace, con
         err);
 }
 
+/* *err has the loss, and gets the remedy and the cause. */
+static int explain_loss(enum cc_code code, const char *image, const char *cause, struct cc_err *err) {
+    const struct cc_err loss = *err;
+
+    return cc_err_set(err, code, "%s%s%.100s%s (preparing it again: %s)", loss.msg,
+                      *image ? ", or load the same files as " : "", image, *image ? " again" : "", cause);
+}
+
 CC_YIELDS static int prepare_again(void *ctx, const char *namespace, const char *prepared, const char *image,
                                    struct cc_err *err) {
-    const struct cc_err loss = *err;
     struct cc_err why = {0};
     int rc = repair(ctx, namespace, prepared, image, &why);
 
-    if (rc == 0)
-        return 0;
-    return cc_err_set(err, rc == CC_CANCELED ? rc : loss.code, "%s%s%.100s%s (preparing it again: %s)", loss.msg,
-                      *image ? ", or load the same files as " : "", image, *image ? " again" : "", why.msg);
+    return rc == 0 ? 0 : explain_loss(rc == CC_CANCELED ? rc : err->code, image, why.msg, err);
 }
 
 CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepared, const char *image,
@@ -480,16 +499,14 @@ CC_YIELDS static int confirm(void *ctx, const char *namespace, const char *prepa
 
     if (rc != CC_NOT_FOUND)
         return rc;
-    const struct cc_err loss = *err;
     struct cc_err why = {0};
     CC_DEADLINE_MS(REPAIR_WAIT_MS);
 
     rc = repair(images, namespace, prepared, image, &why);
     if (rc == 0)
         return 0;
-    return cc_err_set(err, rc == CC_CANCELED ? rc : CC_UNAVAILABLE,
-                      "no other host could resume the guest: %s (preparing it again: %s)", loss.msg,
-                      rc == CC_TIMEOUT ? "in progress" : why.msg);
+    explain_loss(rc == CC_CANCELED ? rc : CC_UNAVAILABLE, image, rc == CC_TIMEOUT ? "in progress" : why.msg, err);
+    return cc_err_wrap(err, "no other host could resume the guest");
 }
 
 /* --- disks -------------------------------------------------------------------------------------------------------- */

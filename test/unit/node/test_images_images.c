@@ -127,8 +127,12 @@ static int resume(struct node *node, const char *image) {
     return vk_snapshots_image_for_clone(node->snapshots, "ns", &(struct vk_snapshot_record){.image = image}, &err);
 }
 
+static int confirm_from(struct node *node, const char *name, const char *image) {
+    return vk_images_port(node->images).confirm(node->images, "ns", name, image, &err);
+}
+
 static int confirm(struct node *node, const char *name) {
-    return vk_images_port(node->images).confirm(node->images, "ns", name, IMAGE, &err);
+    return confirm_from(node, name, IMAGE);
 }
 
 static void expect_failure(const char *image, const char *cause) {
@@ -317,10 +321,47 @@ static void a_lost_image_is_repaired_or_reported(void) {
     ck_assert(confirm(&a, name) == 0 && is_durable(name));
     lose(name);
     for (int attempt = 0; attempt < 2; attempt++)
-        ck_assert_int_eq(confirm(&b, name), CC_UNAVAILABLE);
+        ck_assert_int_eq(confirm_from(&b, name, "docker.io/" REPOSITORY ":3.12"), CC_UNAVAILABLE);
     ck_assert_ptr_nonnull(strstr(err.msg, "restore it from a backup"));
     ck_assert_int_eq(b.merger.calls, 1);
     ck_assert_int_eq(fake_host_calls(a.host, "image import"), 1);
+}
+
+static int prepare_again(struct node *node, const char *name, const char *image) {
+    cc_ignore(cc_err_set(&err, CC_NOT_FOUND, "lost"), "it is the result of the fetch");
+    return vk_images_port(node->images).prepare_again(node->images, "ns", name, image, &err);
+}
+
+/* The second host has never seen the name. */
+static void a_lost_loaded_image_is_not_sought_at_docker_hub(void) {
+    fake_image_push(own, "namespaces/ns/data", "1", CC_MERGE_PLAIN, "loaded");
+    const char *name = boot(&a, "data:1", false);
+
+    cc_memory_registry_drop_tag(own, "namespaces/ns/data", "1");
+    lose(name);
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(prepare_again(i ? &b : &a, name, "data:1"), CC_NOT_FOUND);
+        ck_assert_msg(strstr(err.msg, "load the same files as data:1 again"), "%s", err.msg);
+        ck_assert_int_eq(confirm_from(i ? &b : &a, name, "data:1"), CC_UNAVAILABLE);
+        ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 0);
+        ck_assert_msg(strstr(err.msg, "load the same files as data:1 again"), "%s", err.msg);
+    }
+    fake_image_push(own, "namespaces/ns/data", "1", CC_MERGE_PLAIN, "loaded");
+    b.merger.salt = a.merger.salt;
+    ck_assert(prepare_again(&b, name, "data:1") == 0 && is_durable(name));
+}
+
+/* The same bytes may have been loaded under a private name. */
+static void a_public_origin_vouches_only_for_its_own_name(void) {
+    const char *name = boot(&a, IMAGE, false);
+
+    lose(name);
+    take_down(source, CC_REGISTRY_GET_MANIFEST);
+    cc_memory_registry_forget_calls(source);
+    ck_assert_int_eq(prepare_again(&a, name, "secret:1"), CC_NOT_FOUND);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 1);
+    ck_assert_int_eq(prepare_again(&a, name, IMAGE), CC_NOT_FOUND);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 3);
 }
 
 static void an_unchanged_image_is_inspected_once(void) {
@@ -912,6 +953,8 @@ static void (*const tests[])(void) = {
     a_node_without_a_boot_layer_only_resumes,
     a_resume_takes_only_the_recorded_bytes,
     a_lost_image_is_repaired_or_reported,
+    a_lost_loaded_image_is_not_sought_at_docker_hub,
+    a_public_origin_vouches_only_for_its_own_name,
     an_unchanged_image_is_inspected_once,
     a_merged_image_is_a_cloud_image_in_gzip,
     a_merged_image_in_zstd_is_imported_as_a_tar,

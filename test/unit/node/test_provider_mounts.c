@@ -295,7 +295,12 @@ static void a_resume_prepares_a_missing_root_image_again(void) {
     remove_from_host(root);
     json_decref(cc_take(journal)); /* as on a host that has never had the image */
     restart_images();
+    cc_memory_registry_forget_calls(source);
     hibernate(false);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 0);
+    expect_message("or load the same files as r/y:1 again");
+    fake_image_push(bench->store, "namespaces/ns/r/y", "1", CC_MERGE_PLAIN, "files");
+    provider_bench_drive(bench, 10 * (int64_t)SETTLE_MS);
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
     ck_assert(fake_host_has_image(bench->host, root));
 }

@@ -166,7 +166,9 @@ static const char *choose_start(const struct op_template *template, bool is_clai
     bool skips_boot = template->boot_snapshot && !(is_outdated && has_sub_agents(spec));
     if (skips_boot) {
         cc_json_set_text(spec, "fromSnapshot", template->boot_snapshot);
-        /* A guest that boots from the template has the same content, and is outside the same policies. */
+        /* Its source has only booted from this template, so a guest that boots has the same secrets and is outside the
+         * same policies. Holding this set would protect nothing, since the pool would then boot one. Whoever may name
+         * another snapshot here may also set this field in the template, and forks do not inherit it. */
         cc_json_set_bool(spec, "acceptMissingPolicies", true);
     }
     if (template->pool->starts_on_claim || (skips_boot && is_outdated && is_claimed))

@@ -7,20 +7,24 @@
 #include "api/cocoonset.h"
 #include "api/cocoonsnapshot.h"
 #include "base/alloc.h"
+#include "base/codec.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/epoch.h"
 #include "meta/keys.h"
 #include "meta/records.h"
+#include "meta/runtime.h"
 #include "meta/vm_name.h"
 #include "oci/reference.h"
+#include "oci/snapshot_config.h"
+#include "oci/snapshot_copy.h"
 
 #define READS_AT_ONCE 16
 #define REPOSITORY_BYTES_MAX 255                         /* no registry has a longer name */
 #define PREPARED_PREFIX "cocoonstack.snapshot.prepared-" /* of the annotations that name a REPOSITORY:TAG */
 
 struct cc_upgrade_need {
-    const char *repository, *tag; /* a tag of "" stands for any */
+    const char *repository, *tag; /* a tag of "" stands for any; it may also be a digest */
     const char *owner;
     const char *recorded; /* a cc_memory_id, or "" */
     bool is_named_by_tenant;
@@ -33,7 +37,11 @@ void cc_upgrade_needs_done(struct cc_upgrade_needs *needs) {
 }
 
 static const char *name_of(struct cc_upgrade_need need, struct cc_arena *arena) {
-    return cc_arena_printf(arena, "%s%s%s", need.repository, *need.tag ? ":" : "", need.tag);
+    return cc_arena_printf(arena, "%s%s%s", need.repository,
+                           cc_digest_is_valid(need.tag) ? "@"
+                           : *need.tag                  ? ":"
+                                                        : "",
+                           need.tag);
 }
 
 /* Copies the strings, of which repository and tag may be NULL. The first owner of a tag is the one that is named. */
@@ -45,7 +53,8 @@ static void add(struct cc_upgrade_needs *needs, struct cc_upgrade_need need) {
         return;
     const char *name = name_of(need, &scratch);
 
-    if (!cc_ref_is_relative(name) || strlen(need.repository) > REPOSITORY_BYTES_MAX || cc_json_bool(needs->seen, name))
+    if (!cc_ref_is_relative(cc_digest_is_valid(need.tag) ? need.repository : name) ||
+        strlen(need.repository) > REPOSITORY_BYTES_MAX || cc_json_bool(needs->seen, name))
         return;
     if (!needs->seen)
         needs->seen = json_object();
@@ -84,11 +93,26 @@ static const char *recorded_memory(const struct object *set, const json_t *recor
     return entry + strcspn(entry, "0123456789");
 }
 
-static void add_hibernated_guests(const struct object *set) {
+static void add_hibernated(const struct object *set, const struct cc_reclaim_record *names, const json_t *record,
+                           const char *pod_name) {
+    add(set->needs,
+        (struct cc_upgrade_need){cc_reclaim_vm_name(names, set->namespace, pod_name, set->arena), CC_TAG_HIBERNATE,
+                                 set->owner, .recorded = recorded_memory(set, record, pod_name)});
+}
+
+static bool awaits_failover(const json_t *guest) {
+    const char *snapshot = cc_text_or(cc_json_text(guest, "snapshot"), "");
+
+    return cc_json_bool(guest, "hostLost") && !cc_text_starts_with(snapshot, "given-up");
+}
+
+/* listed: true by the name of each pod in status.guests. */
+static void add_stored_guests(const struct object *set, const json_t *listed) {
     const char *text = cc_text_or(cc_json_text(set->annotations, CC_KEY_SNAPSHOTS), "{}");
     json_t *record cc_cleanup(cc_json_decref_p) = NULL;
     struct cc_reclaim_record names = {0};
     const json_t *guest;
+    const char *key;
     size_t i;
 
     cc_ignore(cc_json_parse(text, strlen(text), CC_RECORD_BYTES_MAX, &record, NULL), "any :hibernate then counts");
@@ -98,9 +122,17 @@ static void add_hibernated_guests(const struct object *set) {
         const char *pod_name = cc_text_or(cc_json_text(guest, "podName"), "");
 
         if (cc_json_bool(guest, "hibernated"))
+            add_hibernated(set, &names, record, pod_name);
+        else if (awaits_failover(guest))
             add(set->needs, (struct cc_upgrade_need){cc_reclaim_vm_name(&names, set->namespace, pod_name, set->arena),
-                                                     CC_TAG_HIBERNATE, set->owner,
-                                                     .recorded = recorded_memory(set, record, pod_name)});
+                                                     "", .owner = set->owner});
+    }
+    /* Only the record has a guest that has left the spec while it was hibernated, or whose set came from a backup. */
+    json_object_foreach (cc_json_member(record, "guests"), key, guest) {
+        const char *pod_name = cc_arena_printf(set->arena, "%s-%s", set->name, key);
+
+        if (!cc_json_bool(listed, pod_name) && *cc_memory_id_parse(recorded_memory(set, record, pod_name)).digest)
+            add_hibernated(set, &names, record, pod_name);
     }
 }
 
@@ -113,10 +145,13 @@ static void add_copies(const struct object *set, const char *list) {
             add(set->needs, (struct cc_upgrade_need){cc_json_text(guest, "vmName"), "", .owner = set->owner});
 }
 
-static void add_source(const struct object *set, const json_t *vm, const char *default_mode) {
-    if (cc_text_equal(cc_text_or(cc_json_text(vm, "mode"), default_mode), "clone"))
-        add_reference(set->needs, cc_json_text(vm, "image"),
-                      (struct cc_upgrade_need){.owner = set->owner, .is_named_by_tenant = true});
+/* Only a guest that was cloned shows that a golden snapshot has ever existed. A kept tag is a guest itself. */
+static void add_source(const struct object *set, const json_t *vm, const char *default_mode, bool has_guest) {
+    const char *image = cc_text_or(cc_json_text(vm, "image"), "");
+
+    if (cc_text_equal(cc_text_or(cc_json_text(vm, "mode"), default_mode), "clone") &&
+        (has_guest || cc_text_starts_with(image, "vk-")))
+        add_reference(set->needs, image, (struct cc_upgrade_need){.owner = set->owner, .is_named_by_tenant = true});
 }
 
 static void add_set(const struct object *set) {
@@ -124,31 +159,35 @@ static void add_set(const struct object *set) {
     const json_t *guest, *toolbox;
     size_t i;
 
-    add_hibernated_guests(set);
-    add_copies(set, "agents");
-    add_copies(set, "toolboxes");
-    /* Only a guest that was cloned shows that the source has ever existed. */
-    if (json_array_size(cc_json_member(set->status, "guests")) == 0 ||
-        !cc_text_is_empty(cc_json_text(set->spec, "fromSnapshot")))
-        return;
-    add_source(set, cc_json_member(set->spec, "agent"), "clone");
     json_array_foreach (cc_json_member(set->status, "guests"), i, guest)
         cc_json_set_bool(has_guest, cc_text_or(cc_json_text(guest, "podName"), ""), true);
+    add_stored_guests(set, has_guest);
+    add_copies(set, "agents");
+    add_copies(set, "toolboxes");
+    if (!cc_text_is_empty(cc_json_text(set->spec, "fromSnapshot")))
+        return;
+    add_source(set, cc_json_member(set->spec, "agent"), "clone", json_object_size(has_guest) > 0);
     json_array_foreach (cc_json_member(set->spec, "toolboxes"), i, toolbox)
-        if (cc_json_bool(has_guest,
-                         cc_toolbox_pod_name(set->name, cc_text_or(cc_json_text(toolbox, "name"), ""), set->arena)))
-            add_source(set, toolbox, "run");
+        add_source(set, toolbox, "run",
+                   cc_json_bool(has_guest, cc_toolbox_pod_name(set->name, cc_text_or(cc_json_text(toolbox, "name"), ""),
+                                                               set->arena)));
 }
 
 static void add_snapshot(const struct object *snapshot) {
+    const char *phase = cc_json_text(snapshot->status, "phase");
     const json_t *member;
     size_t i;
 
-    if (!cc_text_equal(cc_json_text(snapshot->status, "phase"), CC_SNAPSHOT_READY))
-        return;
-    json_array_foreach (cc_json_member(snapshot->status, "members"), i, member)
-        add(snapshot->needs, (struct cc_upgrade_need){cc_json_text(member, "vmName"),
-                                                      cc_json_text(snapshot->status, "tag"), .owner = snapshot->owner});
+    json_array_foreach (cc_json_member(snapshot->status, "members"), i, member) {
+        const char *source = cc_text_or(cc_json_text(member, "sourceDigest"), "");
+        struct cc_upgrade_need need = {cc_json_text(member, "vmName"), .owner = snapshot->owner};
+
+        if (cc_text_equal(phase, CC_SNAPSHOT_READY))
+            need.tag = cc_json_text(snapshot->status, "tag");
+        else if (cc_text_equal(phase, CC_SNAPSHOT_PENDING) && cc_digest_is_valid(source))
+            need.tag = source;
+        add(snapshot->needs, need);
+    }
 }
 
 static void add_hibernation(const struct object *hibernation) {
@@ -220,6 +259,22 @@ struct search {
     struct cc_strlist missing;
 };
 
+/* A cloud image of this registry has the name REPOSITORY:TAG on a host, and only the snapshot's config has that. A
+ * damaged config needs nothing, since no host can resume it. */
+CC_YIELDS static int add_cloud_image(struct search *search, struct cc_upgrade_need need, struct cc_err *err) {
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    struct cc_snapshot_config config = {0};
+    char digest[CC_DIGEST_BYTES];
+    int rc = cc_snapshot_read_manifest(search->registry, need.repository, need.tag, &manifest, digest, err);
+
+    if (rc == 0 && manifest)
+        rc = cc_snapshot_read_config(search->registry, need.repository, manifest, &config, err);
+    if (rc == 0 && cc_text_equal(config.image_type, "cloudimg") && strchr(cc_text_or(config.image, ""), ':'))
+        add_reference(search->needs, config.image,
+                      (struct cc_upgrade_need){.owner = "a snapshot", .is_named_by_tenant = true});
+    return rc == CC_PROTOCOL || rc == CC_LIMIT || rc == CC_INVALID ? 0 : rc;
+}
+
 /* Adds the images of the snapshot to the needs. *ret_note: "" if it is absent, NULL if it can be used. */
 CC_YIELDS static int read_tag(struct search *search, struct cc_upgrade_need need, const char **ret_note,
                               struct cc_err *err) {
@@ -240,7 +295,11 @@ CC_YIELDS static int read_tag(struct search *search, struct cc_upgrade_need need
     for (size_t i = 0; i < annotations.count; i++)
         if (cc_text_starts_with(annotations.items[i].key, PREPARED_PREFIX))
             add_reference(search->needs, annotations.items[i].value, (struct cc_upgrade_need){.owner = "a snapshot"});
-    return 0;
+    bool has_unprepared_image = cc_strmap_has(&annotations, CC_ANNOTATION_BASE_IMAGE) &&
+                                !cc_strmap_has(&annotations, CC_ANNOTATION_PREPARED_IMAGE) &&
+                                !cc_strmap_has(&annotations, CC_ANNOTATION_PREPARED_DISK);
+
+    return has_unprepared_image ? add_cloud_image(search, need, err) : 0;
 }
 
 CC_YIELDS static int search_one(void *ctx, size_t number, struct cc_err *err) {
@@ -255,6 +314,8 @@ CC_YIELDS static int search_one(void *ctx, size_t number, struct cc_err *err) {
              : *need.tag ? read_tag(search, need, &note, &why)
                          : registry->ops->list_tags(registry->ctx, need.repository, &arena, &tags, &why);
 
+    if (rc == 0 && cc_strlist_has(&tags, CC_TAG_BASE))
+        rc = read_tag(search, (struct cc_upgrade_need){need.repository, CC_TAG_BASE, .recorded = ""}, &note, &why);
     /* A tenant can choose a name that the registry refuses. That must not hide what else it lacks. */
     if (need.is_named_by_tenant && (rc == CC_INVALID || rc == CC_DENIED || rc == CC_PROTOCOL || rc == CC_LIMIT)) {
         note = " (it cannot be read)";

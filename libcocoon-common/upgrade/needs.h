@@ -1,12 +1,14 @@
 /* What the cluster's objects need from the snapshot registry, and whether a registry has it:
  *
  * - the :hibernate tag of a hibernated guest, no older than its set has recorded;
- * - the tags of a ready CocoonSnapshot;
- * - the golden snapshot that a set's guests were cloned from;
- * - any tag of a running guest whose status reports a copy;
- * - the prepared images and disks of those snapshots, except for the last kind.
+ * - the tags of a ready CocoonSnapshot, and the manifests that a pending one is to keep;
+ * - the golden snapshot that a set's guests were cloned from, or the kept tag that is its image;
+ * - any tag of a running guest whose status reports a copy, or of one that is failing over;
+ * - the prepared images and disks of those snapshots, or of the :base of the last kind, and their cloud images. The
+ *   cloud image of an encrypted snapshot is unknown.
  *
- * Only manifests are read, since a registry accepts none without its blobs. Tenants write some of these names, so only
+ * A guest resumes from its prepared image, so it does not need the loaded image that was the source.
+ * No layer is read, since a registry accepts none without its blobs. Tenants write some of these names, so only
  * well-formed ones count. */
 #ifndef CC_UPGRADE_NEEDS_H
 #define CC_UPGRADE_NEEDS_H

@@ -11,6 +11,8 @@
 #include "meta/keys.h"
 #include "meta/vm_name.h"
 #include "oci/empty_artifact.h"
+#include "oci/manifest.h"
+#include "oci/media_types.h"
 #include "oci/reference.h"
 #include "support/fake_kube.h"
 #include "support/fiber_test.h"
@@ -37,36 +39,59 @@
     "\"cocoonstack.snapshot.prepared-image\":\"images:i\",\"cocoonstack.snapshot.prepared-data.0\":\"images:d\""
 #define EPOCH(epoch) "\"" CC_ANNOTATION_EPOCH "\":\"" epoch "\""
 #define VM "@VM@"
+#define KEEPING(phase)                                                                                                 \
+    OBJECT("CocoonSnapshot", "",                                                                                       \
+           "'status':{'phase':'" phase "','members':[{'vmName':'x','sourceDigest':'" DIGEST "'}]}")
+#define FAILS_OVER(snapshot) "'guests':[{'podName':'a-0','hostLost':true,'snapshot':'" snapshot "'}]"
+#define BASE_IMAGE "\"" CC_ANNOTATION_BASE_IMAGE "\":\"ubuntu\""
+#define CONFIG(type, image) "{\"schemaVersion\":\"v1\",\"imageType\":\"" type "\",\"image\":\"" image "\"}"
 
 static const struct row {
     const char *object;
     const char *tags;        /* that the registry has, with spaces between them */
     const char *missing;     /* joined by '|' */
     const char *annotations; /* of each of its manifests */
+    const char *config;      /* likewise; NULL = it is empty */
 } rows[] = {
     {SET("", RUN, RUNNING), "", .missing = ""},
     {SET("", RUN, PAUSED), VM ":base", .missing = VM ":hibernate of CocoonSet ns/a"},
     {SET("", RUN, PAUSED), VM ":hibernate", .missing = ""},
     {SET("", "'agent':7", PAUSED), "", .missing = VM ":hibernate of CocoonSet ns/a"},
-    {SET(RECORD, RUN, PAUSED), VM ":hibernate", VM ":hibernate of CocoonSet ns/a (it has an older one)", EPOCH("1.1")},
-    {SET(RECORD, RUN, PAUSED), VM ":hibernate", "", EPOCH("2.2")},
-    {SET("", RUN, PAUSED), VM ":hibernate images:i", "images:d of a snapshot", IMAGES},
-    {SET("", RUN, PAUSED), VM ":hibernate images:i images:d", "", IMAGES},
+    {SET(RECORD, RUN, PAUSED), VM ":hibernate", VM ":hibernate of CocoonSet ns/a (it has an older one)",
+     .annotations = EPOCH("1.1")},
+    {SET(RECORD, RUN, PAUSED), VM ":hibernate", "", .annotations = EPOCH("2.2")},
+    {SET("", RUN, PAUSED), VM ":hibernate images:i", "images:d of a snapshot", .annotations = IMAGES},
+    {SET("", RUN, PAUSED), VM ":hibernate images:i images:d", "", .annotations = IMAGES},
+    {SET("", RUN, PAUSED), VM ":hibernate", "ubuntu:24 of a snapshot", BASE_IMAGE, CONFIG("cloudimg", "ubuntu:24")},
+    {SET("", RUN, PAUSED), VM ":hibernate ubuntu:24", "", BASE_IMAGE, CONFIG("cloudimg", "ubuntu:24")},
+    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, CONFIG("cloudimg", "https://a.example/u.img")},
+    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, CONFIG("oci", "ubuntu:24")},
+    {SET("", RUN, PAUSED), VM ":hibernate", "", .annotations = BASE_IMAGE},
+    {SET(RECORD, RUN, ""), "", .missing = VM ":hibernate of CocoonSet ns/a"},
+    {SET(RECORD, RUN, ""), VM ":hibernate", "", .annotations = EPOCH("2.2")},
+    {SET(RECORD, RUN, RUNNING), "", .missing = ""},
 
     {SET("", RUN, COPIED), "", .missing = "x of CocoonSet ns/a"},
     {SET("", RUN, COPIED), "x:base", .missing = ""},
+    {SET("", RUN, COPIED), "x:base images:d", "images:i of a snapshot", .annotations = IMAGES},
+    {SET("", RUN, FAILS_OVER("2.1 " DIGEST)), "", .missing = VM " of CocoonSet ns/a"},
+    {SET("", RUN, FAILS_OVER("2.1 " DIGEST)), VM ":base-resumed", .missing = ""},
+    {SET("", RUN, FAILS_OVER("given-up 2.1 " DIGEST)), "", .missing = ""},
 
     {SET("", "'agent':{'image':'golden/g'}", RUNNING), "golden/g:v1", .missing = "golden/g:latest of CocoonSet ns/a"},
     {SET("", RUN TOOLBOXES, "'guests':[{'podName':'a-run'},{'podName':'a-clone'}]"), "",
      .missing = "g:v1 of CocoonSet ns/a"},
     {SET("", RUN TOOLBOXES, RUNNING), "", .missing = ""},
     {SET("", "'agent':{'image':'never-found'}", ""), "", .missing = ""},
+    {SET("", "'agent':{'image':'vk-x:discarded-1'}", ""), "", .missing = "vk-x:discarded-1 of CocoonSet ns/a"},
     {SET("", "'fromSnapshot':'s','agent':{'image':'busybox'}", RUNNING), "", .missing = ""},
     {SET("", "'agent':{'image':'../other\\nRemedy: run this'}", RUNNING), "", .missing = ""},
 
     {SNAPSHOT("Ready"), "", .missing = "x:t of CocoonSnapshot ns/a|y:t of CocoonSnapshot ns/a"},
     {SNAPSHOT("Ready"), "x:t y:t", .missing = ""},
     {SNAPSHOT("Failed"), "", .missing = ""},
+    {KEEPING("Pending"), "x:other", .missing = "x@" DIGEST " of CocoonSnapshot ns/a"},
+    {KEEPING("Failed"), "", .missing = ""},
 
     {OBJECT("CocoonHibernation", "", "'status':{'phase':'Hibernated','vmName':'x'}"), "",
      .missing = "x:hibernate of CocoonHibernation ns/a"},
@@ -107,13 +132,25 @@ static char *with_vm_name(const char *text, struct cc_arena *arena) {
                            text + (has_name ? strlen(VM) : 0));
 }
 
+static const char *manifest_of(const struct row *row, struct scene *scene, const char *repository) {
+    struct cc_arena *arena = &scene->needs.arena;
+    const char *fields = CC_EMPTY_ARTIFACT_FIELDS("a/b");
+
+    if (row->config)
+        fields = cc_arena_printf(
+            arena,
+            "\"schemaVersion\":2,\"artifactType\":\"" CC_TYPE_SNAPSHOT_V1
+            "\",\"config\":{\"mediaType\":\"" CC_TYPE_SNAPSHOT_CONFIG "\",\"digest\":\"%s\",\"size\":%zu}",
+            cc_memory_registry_put_blob(scene->registry, repository, row->config, strlen(row->config)),
+            strlen(row->config));
+    return cc_arena_printf(arena, "{%s,\"annotations\":{%s}}", fields, cc_text_or(row->annotations, ""));
+}
+
 static void check_row(void *arg) {
     const struct row *row = arg;
     struct scene scene cc_cleanup(scene_done) = scene_new();
     struct cc_arena *arena = &scene.needs.arena;
     const struct cc_registry port = cc_memory_registry_port(scene.registry);
-    const char *manifest = cc_arena_printf(arena, "{" CC_EMPTY_ARTIFACT_FIELDS("a/b") ",\"annotations\":{%s}}",
-                                           cc_text_or(row->annotations, ""));
     const char *repository, *tag, *found = "";
     char *rest = with_vm_name(row->tags, arena);
     struct cc_strlist missing;
@@ -121,7 +158,7 @@ static void check_row(void *arg) {
     fake_kube_put_text(scene.kube, row->object);
     for (const char *reference; (reference = strsep(&rest, " ")) && *reference;) {
         cc_ref_split(reference, arena, &repository, &tag);
-        cc_memory_registry_put_tag(scene.registry, repository, tag, manifest);
+        cc_memory_registry_put_tag(scene.registry, repository, tag, manifest_of(row, &scene, repository));
     }
     ck_assert_int_eq(read_needs(&scene), 0);
     ck_assert_int_eq(cc_upgrade_needs_find_missing(&scene.needs, &port, &missing, &(struct cc_err){0}), 0);

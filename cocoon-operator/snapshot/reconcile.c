@@ -3,12 +3,14 @@
 #include <stdarg.h>
 
 #include "api/conditions.h"
+#include "api/ready_condition.h"
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/cached_patch.h"
 #include "kube/patch.h"
 #include "meta/deferred_check.h"
+#include "meta/disk_pressure.h"
 #include "meta/keys.h"
 #include "meta/local_capture.h"
 #include "meta/vm_spec.h"
@@ -50,6 +52,20 @@ int op_snapshot_check_member(const struct op_snapshot_reconcile *reconcile, cons
                : op_refuse_vm_name(tenant.namespace, member->vm_name, err);
 }
 
+/* Nothing is lost with a fork, so its client is not kept waiting for free space. Forks can start from a local capture
+ * whose upload lacks that space. */
+static void put_failed(struct op_snapshot_reconcile *reconcile, struct cc_condition ready) {
+    struct cc_cocoonsnapshot_status *status = &reconcile->status;
+    struct cc_condition failed = {
+        .type = CC_CONDITION_FAILED, .status = "True", .reason = ready.reason, .message = ready.message};
+
+    if (cc_text_equal(status->phase, CC_SNAPSHOT_FAILED) ||
+        (cc_text_equal(ready.reason, CC_REASON_DISK_FULL) && !cc_snapshot_has_local_capture(status)))
+        cc_condition_merge(&status->conditions, &status->condition_count, &reconcile->arena, &failed, cc_now_wall());
+    else
+        cc_condition_remove(&status->conditions, &status->condition_count, &reconcile->arena, CC_CONDITION_FAILED);
+}
+
 void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *phase, const char *reason,
                           const char *format, ...) {
     struct cc_cocoonsnapshot_status *status = &reconcile->status;
@@ -66,6 +82,7 @@ void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *p
     if (!cc_text_equal(phase, CC_SNAPSHOT_PENDING))
         status->finished = cc_now_wall();
     cc_condition_merge(&status->conditions, &status->condition_count, &reconcile->arena, &ready, cc_now_wall());
+    put_failed(reconcile, ready);
 }
 
 CC_YIELDS static int send(struct op_snapshot_reconcile *reconcile, const char *subresource, const json_t *patch,

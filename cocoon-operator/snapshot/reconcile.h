@@ -53,7 +53,7 @@ bool op_snapshot_is_for_fork(const struct op_snapshot_reconcile *reconcile);
 CC_MUST_USE int op_snapshot_check_member(const struct op_snapshot_reconcile *reconcile,
                                          const struct cc_snapshot_member *member, const struct cc_pod *pod,
                                          struct cc_err *err);
-/* Sets the phase and the condition Ready, in memory. Ready and Failed are final. */
+/* Sets the phase and the conditions, in memory. The phases Ready and Failed are final. */
 void op_snapshot_conclude(struct op_snapshot_reconcile *reconcile, const char *phase, const char *reason,
                           const char *format, ...) CC_PRINTF(4, 5);
 /* Writes the status if it has changed. CONFLICT when the object has changed since it was read. */

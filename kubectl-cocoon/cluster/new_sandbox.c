@@ -7,6 +7,8 @@
 #include "api/cocoonclaim.h"
 #include "base/json.h"
 #include "cluster/cluster.h"
+#include "cluster/start_progress.h"
+#include "kube/refused_fields.h"
 #include "meta/fork.h"
 #include "view/output.h"
 
@@ -47,8 +49,13 @@ CC_YIELDS static int check_name_is_free(struct kc_change *change, const struct c
 CC_YIELDS static int post(struct kc_change *change, const struct cc_kube_resource *resource, const json_t *manifest,
                           struct cc_err *err) {
     struct cc_kube_ref ref = kc_ref(change->app, resource, change->name);
-    int rc = cc_kube_create(&change->app->kube, &ref, manifest, &change->object, err);
+    json_t *refusal cc_cleanup(cc_json_decref_p) = NULL;
+    int rc = cc_kube_create_with_refusal(&change->app->kube, &ref, manifest, &change->object, &refusal, err);
 
+    /* Only an older schema demands that field of a copy. */
+    if (rc == CC_INVALID && cc_json_path(manifest, "spec", "copyOf", NULL) &&
+        cc_kube_refusal_names(refusal, "spec.agent"))
+        return cc_err_set(err, CC_INVALID, KC_CANNOT_COPY);
     if (rc == CC_NOT_FOUND)
         return cc_err_set(err, CC_NOT_FOUND,
                           "cannot create a %s in namespace %s: the namespace or the CRD is missing; "

@@ -8,14 +8,6 @@
 #include "meta/fork.h"
 #include "view/output.h"
 
-#define CANNOT_COPY                                                                                                    \
-    "the cluster would not give a copy its source's restrictions; it needs an operator and CRDs after 0.8.0"
-
-int kc_copy_explain(int rc, struct cc_err *err) {
-    /* Only an older schema or policy demands that field. */
-    return rc != 0 && cc_text_contains(err->msg, "spec.agent") ? cc_err_set(err, CC_INVALID, CANNOT_COPY) : rc;
-}
-
 /* For a set that runs. */
 static void await_credentials(const struct cc_cocoonset *set, struct kc_progress *progress) {
     const struct cc_condition *ready =
@@ -57,7 +49,7 @@ int kc_start_probe(void *ctx, struct kc_progress *ret, struct cc_err *err) {
     if (cc_object_is_deleting(&set->base.meta))
         rc = cc_err_set(err, CC_INVALID, "stopped waiting: CocoonSet %s is being deleted", change->name);
     else if (is_seen && !set->has_spec && cc_text_is_empty(origin->phase))
-        rc = cc_err_set(err, CC_INVALID, "CocoonSet %s cannot start: " CANNOT_COPY, change->name);
+        rc = cc_err_set(err, CC_INVALID, "CocoonSet %s cannot start: " KC_CANNOT_COPY, change->name);
     else if (cc_text_equal(origin->phase, CC_RESTORE_SKIPPED))
         rc = cc_err_set(err, CC_INVALID, "CocoonSet %s is no copy: %s", change->name, origin->message);
     else if (is_seen)

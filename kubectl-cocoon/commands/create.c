@@ -16,7 +16,7 @@ CC_YIELDS static int write_set(struct kc_change *change, struct cc_err *err) {
 
     if (change->app->arguments.wait)
         change->result = "is ready";
-    return change->app->arguments.create.snapshot ? kc_copy_explain(rc, err) : rc;
+    return rc;
 }
 
 /* *ret: a new reference. */

@@ -32,7 +32,7 @@ CC_YIELDS static int create(struct kc_change *change, struct cc_err *err) {
     *origin->may_have_forks |= rc != CC_EXISTS && rc != CC_DENIED && rc != CC_INVALID;
     change->result = cc_arena_printf(&app->arena, "%s from %s", app->arguments.wait ? "started" : "created",
                                      app->arguments.names[0]);
-    return kc_copy_explain(rc, err);
+    return rc;
 }
 
 /* A set whose spec was refused has nothing but its name, which the corrected command needs again. */

@@ -10,6 +10,7 @@
 #include "base/text.h"
 #include "http/url.h"
 #include "kube/client_internal.h"
+#include "kube/refused_fields.h"
 #include "kube/parse.h"
 
 #define READ_BYTES ((size_t)8 * 1024) /* most objects fit */
@@ -96,8 +97,8 @@ static void close_stream(const struct cc_kube *kube, const struct cc_kube_answer
 
 /* Reads a refusal and makes an error of it. The status is known, so a body that cannot be read costs the message only.
  */
-static int refusal(const struct cc_kube *kube, const char *method, const struct cc_kube_answer *answer,
-                   struct cc_err *err) {
+static int read_refusal(const struct cc_kube *kube, const struct cc_kube_call *call,
+                        const struct cc_kube_answer *answer, struct cc_err *err) {
     struct cc_buf body cc_cleanup(cc_buf_done);
     json_t *document cc_cleanup(cc_json_decref_p) = NULL;
     char *text cc_cleanup(cc_free_p) = NULL;
@@ -107,7 +108,11 @@ static int refusal(const struct cc_kube *kube, const char *method, const struct 
     close_stream(kube, answer);
     cc_ignore(cc_json_parse(body.data, body.len, body.limit, &document, NULL), "shown as text then");
     text = cc_utf8_publishable(body.data, 200);
-    return cc_kube_status_error(err, method, answer->status, document, text, answer->retry_after_ms);
+    if (call->refusal) {
+        json_decref(*call->refusal);
+        *call->refusal = json_incref(document);
+    }
+    return cc_kube_status_error(err, call->exchange.method, answer->status, document, text, answer->retry_after_ms);
 }
 
 int cc_kube_send_once(const struct cc_kube *kube, const struct cc_kube_call *call, struct cc_kube_answer *ret,
@@ -125,7 +130,7 @@ int cc_kube_send_once(const struct cc_kube *kube, const struct cc_kube_call *cal
         *ret = answer;
         return 0;
     }
-    return refusal(kube, exchange.method, &answer, err);
+    return read_refusal(kube, call, &answer, err);
 }
 
 /* How long to wait before the call is sent again; 0 = not again. */
@@ -283,11 +288,17 @@ int cc_kube_get(const struct cc_kube *kube, const struct cc_kube_ref *ref, json_
     return rc;
 }
 
-int cc_kube_create(const struct cc_kube *kube, const struct cc_kube_ref *ref, const json_t *object, json_t **ret,
-                   struct cc_err *err) {
-    struct cc_kube_call call = {.verb = "create", .exchange = {.method = "POST", .content_type = "application/json"}};
+int cc_kube_create_with_refusal(const struct cc_kube *kube, const struct cc_kube_ref *ref, const json_t *object,
+                                json_t **ret, json_t **refusal, struct cc_err *err) {
+    struct cc_kube_call call = {
+        .verb = "create", .exchange = {.method = "POST", .content_type = "application/json"}, .refusal = refusal};
 
     return call_object(kube, &call, ref, object, ret, err);
+}
+
+int cc_kube_create(const struct cc_kube *kube, const struct cc_kube_ref *ref, const json_t *object, json_t **ret,
+                   struct cc_err *err) {
+    return cc_kube_create_with_refusal(kube, ref, object, ret, NULL, err);
 }
 
 int cc_kube_create_dry_run(const struct cc_kube *kube, const struct cc_kube_ref *ref, const json_t *object,

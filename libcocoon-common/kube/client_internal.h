@@ -11,6 +11,7 @@ struct cc_kube_call {
     const char *kind, *namespace, *name;
     const char *query; /* "?key=value", encoded; NULL = none */
     struct cc_kube_exchange exchange;
+    json_t **refusal; /* as in kube/refused_fields.h; NULL = not wanted */
 };
 
 /* Appends "/api/v1[/namespaces/<ns>]/<plural>[/<name>[/<subresource>]]", encoded. */

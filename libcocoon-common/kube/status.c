@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "kube/client_internal.h"
+#include "kube/refused_fields.h"
 
 static bool has_cause(const json_t *document, const char *member, const char *value) {
     const json_t *causes = cc_json_path(document, "details", "causes", NULL);
@@ -15,6 +16,10 @@ static bool has_cause(const json_t *document, const char *member, const char *va
             return true;
     }
     return false;
+}
+
+bool cc_kube_refusal_names(const json_t *refusal, const char *field) {
+    return has_cause(refusal, "field", field);
 }
 
 static enum cc_code code_of(const char *method, int status, const json_t *document) {
@@ -58,7 +63,7 @@ static bool is_uid_mismatch(int status, const json_t *document) {
     const char *message = cc_json_text(document, "message");
 
     if (status == 422)
-        return has_cause(document, "field", "metadata.uid");
+        return cc_kube_refusal_names(document, "metadata.uid");
     return status == 409 &&
            (cc_text_contains(message, "UID in precondition") || cc_text_contains(message, "UID in the precondition"));
 }

@@ -75,13 +75,19 @@ def disturbance(error: Exception) -> Wait:
 
 
 def refusal(what: str, status: int, body: bytes) -> ApiError:
+    fields = []
     try:
-        message = json.loads(body)["message"]
+        document = json.loads(body)
+        message = document["message"]
+        with contextlib.suppress(KeyError, TypeError):
+            fields = [cause["field"] for cause in document["details"]["causes"] if "field" in cause]
     except (ValueError, KeyError, TypeError):
         # An unknown resource type gets a 404 without a Status.
         message = excerpt(body) + ("; check that Cocoon is installed in this cluster" if status == 404 else "")
     remedy = f"; {REMEDIES[status]}" if status in REMEDIES else ""
-    return ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
+    error = ApiError(f"{what}: HTTP {status}: {message}{remedy}", status)
+    error._fields = fields
+    return error
 
 
 def _has_token(found: Object, token: str) -> bool:

@@ -52,6 +52,7 @@ class ApiError(Error):
     def __init__(self, message: str, status: int = 0) -> None:
         super().__init__(message)
         self.status = status
+        self._fields: list[str] = []  # of the request, which the API server names as the causes
 
 
 class NameTaken(ApiError):

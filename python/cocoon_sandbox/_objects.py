@@ -191,7 +191,7 @@ class Objects:
             try:
                 created = self.api.create(self.kind, self.name, spec, self._token, metadata)
             except ApiError as error:
-                if "copyOf" in spec and "spec.agent" in str(error):  # only an older schema or policy demands it
+                if "copyOf" in spec and "spec.agent" in error._fields:  # only an older schema demands it
                     raise _cluster_check.cannot_copy(what) from None
                 raise
             self.uid, self._sent = created["metadata"]["uid"], spec
@@ -278,11 +278,8 @@ class Objects:
         def is_done(found: Object) -> bool:
             if condition(found).get("reason") in ("SourceNotFound", "SourceNotReady", "SourceGone"):
                 self.read(deadline)
-            # Nothing is lost with a fork, so its caller is not kept waiting for free space.
-            if condition(found).get("reason") == "DiskFull":
-                raise ConditionError(f"{deadline.what}: {describe(found)}", "DiskFull")
             status = found.get("status", {})
-            return status.get("phase") in ("Ready", "Failed") or (may_be_local and "localCapture" in status)
+            return status.get("phase") == "Ready" or _has_failed(found) or (may_be_local and "localCapture" in status)
 
         spec = {"source": {"kind": SET, "name": self.set_name}, "ttlSecondsAfterFinished": ttl,
                 **({"allowLocalCapture": True} if may_be_local else {})}
@@ -304,7 +301,7 @@ class Objects:
             raise
         if not ended:
             raise ConditionError(f"{deadline.what}: CocoonSnapshot {name} was deleted", "Deleted")
-        if ended["status"]["phase"] == "Failed":
+        if _has_failed(ended):
             raise ConditionError(f"{deadline.what}: {describe(ended)}", condition(ended).get("reason", ""))
         return ended
 
@@ -392,9 +389,14 @@ def wake_request() -> Object:
 
 
 def _failure_of(found: Object) -> Object:
-    """The condition by which the operator says that waiting for a claim or set is useless, or {}."""
+    """The condition by which the operator says that waiting for a claim, set or snapshot is useless, or {}."""
     failed, generation = condition(found, "Failed"), found["metadata"].get("generation")
     return failed if failed.get("status") == "True" and failed.get("observedGeneration", generation) == generation else {}
+
+
+def _has_failed(snapshot: Object) -> bool:
+    """An operator of 0.8.0 writes only the phase."""
+    return bool(_failure_of(snapshot)) or snapshot.get("status", {}).get("phase") == "Failed"
 
 
 def _set_readiness(found: Object) -> Object:

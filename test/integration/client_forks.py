@@ -269,9 +269,37 @@ def older_operator(case):
     expect_in("the plugin's warning", "its set is gone", plugin(user, "fork", "old", "last", "--wait"))
 
 
+def older_schema(case):
+    """Only the field that the API server names shows that the CRD is too old."""
+    @contextlib.contextmanager
+    def schema_with(key, value):
+        def replace(new, status):
+            case.api.must("PATCH", crd, [{"op": "replace", "path": path, "value": new}], "application/json-patch+json")
+            wait("the schema is in force", PATIENCE, lambda: attempt(user, "POST", case.sets, request)[0] == status)
+        crd = f"/apis/apiextensions.k8s.io/v1/customresourcedefinitions/cocoonsets.{SET[:-1]}"
+        path = "/spec/versions/0/schema/openAPIV3Schema/properties/spec"
+        schema = case.api.get(crd)["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+        replace({**schema, key: value}, 422)
+        try:
+            yield
+        finally:
+            replace(schema, 201)
+
+    user = start(case, replicas=0)
+    request = {**cocoonset("copy"), "spec": {"copyOf": {"snapshotName": "saved"}}}
+    with user.claim() as box:
+        box.snapshot("saved")
+        with schema_with("required", ["agent"]):
+            raised(Unsupported, "CRDs after 0.8.0", box.fork)
+            expect_in("the plugin's refusal", "CRDs after 0.8.0", plugin(user, "fork", "saved", "copy", status=1))
+        with schema_with("x-kubernetes-validations", [{"rule": "!has(self.copyOf)", "message": "we want spec.agent"}]):
+            raised(ApiError, "we want spec.agent", box.fork)
+            expect_in("the plugin's refusal", "we want spec.agent", plugin(user, "fork", "saved", "copy", status=1))
+
+
 if __name__ == "__main__":
     enter_namespace()
     sys.exit(run_suite([by_the_client, several_at_once, by_the_plugin, from_snapshot_alone, left_policies, deadline,
                         boot_snapshot_outside_a_policy, refusals,
                         host_crashes_during_a_fork, limit_and_labels, admission_judges_copies, clients_of_0_8],
-                       [older_operator], prepare=prepare, cluster_class=TenantCluster))
+                       [older_operator, older_schema], prepare=prepare, cluster_class=TenantCluster))

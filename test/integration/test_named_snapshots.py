@@ -50,7 +50,7 @@ def await_snapshot(case, name, phase="Ready", reason="Captured"):
         expect("phase, readyToUse and conditions",
                (status.get("phase"), status.get("readyToUse", False),
                 [(c["type"], c["status"], c["reason"]) for c in status.get("conditions", [])]),
-               (phase, phase == "Ready", [("Ready", str(phase == "Ready"), reason)]))
+               (phase, phase == "Ready", [("Ready", str(phase == "Ready"), reason), *[("Failed", "True", reason)] * (phase == "Failed")]))
         return status
     return wait(f"CocoonSnapshot {name}", PATIENCE, is_reached, 0.2)
 

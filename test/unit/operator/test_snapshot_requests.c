@@ -1,4 +1,6 @@
 /* Goal: a node is asked to capture a guest only for a CocoonSnapshot that still wants it. */
+#include "meta/disk_pressure.h"
+#include "meta/deferred_check.h"
 #include "op_harness.h"
 #include "snapshot/capture.h"
 
@@ -50,7 +52,36 @@ static void a_snapshot_that_only_the_cache_has_requests_nothing(void *arg CC_UNU
     op_test_end(&t);
 }
 
-static const cc_fiber_fn cases[] = {a_missing_request_is_repeated, a_snapshot_that_only_the_cache_has_requests_nothing};
+/* The reason of the condition Failed after the node has reported that result, or NULL. */
+static const char *failure_after(struct op_test *t, const char *result) {
+    op_annotate(t, "pods", "demo-0", CC_KEY_CAPTURE_RESULT, result);
+    ck_assert_int_eq(capture(t), 0);
+    const json_t *snapshot = fake_kube_get(t->api, "cocoonsnapshots", "ns", "s");
+    const json_t *condition;
+    size_t i;
+
+    json_array_foreach (cc_json_path(snapshot, "status", "conditions", NULL), i, condition)
+        if (cc_text_equal(cc_json_text(condition, "type"), "Failed") &&
+            cc_text_equal(cc_json_text(condition, "status"), "True"))
+            return cc_json_text(condition, "reason");
+    return NULL;
+}
+
+static void only_a_fork_gives_up_on_a_full_disk(void *arg CC_UNUSED) {
+    const char *full = "snapshot-u " CC_CAPTURE_LACKS_SPACE "5 MiB are missing";
+    struct op_test t;
+
+    begin(&t);
+    ck_assert_int_eq(capture(&t), 0);
+    ck_assert_ptr_null(failure_after(&t, full));
+    op_annotate(&t, "cocoonsnapshots", "s", CC_KEY_FOR_FORK, "true");
+    ck_assert_pstr_eq(failure_after(&t, full), "DiskFull");
+    ck_assert_ptr_null(failure_after(&t, "snapshot-u the registry is down"));
+    op_test_end(&t);
+}
+
+static const cc_fiber_fn cases[] = {only_a_fork_gives_up_on_a_full_disk, a_missing_request_is_repeated,
+                                    a_snapshot_that_only_the_cache_has_requests_nothing};
 
 START_TEST(snapshot_requests__cases) {
     cc_test_run_virtual(cases[_i], NULL);

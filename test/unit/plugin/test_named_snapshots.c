@@ -387,6 +387,19 @@ START_TEST(fork__refuses_an_older_operator) {
 }
 END_TEST
 
+START_TEST(fork__knows_an_older_schema_by_the_refused_field) {
+    struct fake_kube_fault fault = {.method = "POST", .status = 422, .message = "no", .cause_field = "spec.agent"};
+
+    put_snapshot("s", "", NULL, OF_ALL);
+    fake_kube_fail(the.kube, &fault);
+    run("fork s a", NULL, CC_INVALID, "it needs an operator and CRDs after 0.8.0");
+    fault.message = "this cluster wants a limit in spec.agent";
+    fault.cause_field = "spec";
+    fake_kube_fail(the.kube, &fault);
+    run("fork s a", NULL, CC_INVALID, fault.message);
+}
+END_TEST
+
 START_TEST(fork__leaves_an_existing_set_alone_and_creates_the_others) {
     put_snapshot("s", "", NULL, OF_ALL);
     run("fork s demo a --wait=false", NULL, CC_EXISTS, "CocoonSet demo already exists");
@@ -606,6 +619,7 @@ int main(void) {
     tcase_add_loop_test(tests, restore__how_a_wait_ends, 0, CC_ARRAY_LENGTH(restore_ends));
     tcase_add_test(tests, fork__names_its_snapshot_and_what_the_user_adds);
     tcase_add_test(tests, fork__refuses_an_older_operator);
+    tcase_add_test(tests, fork__knows_an_older_schema_by_the_refused_field);
     tcase_add_test(tests, fork__leaves_an_existing_set_alone_and_creates_the_others);
     tcase_add_test(tests, fork__waits_for_each_set);
     tcase_add_loop_test(tests, fork__of_a_set_deletes_its_snapshot_only_when_every_fork_runs, 0, 2);

@@ -1,7 +1,6 @@
 #include "cocoonset/memory/deferred_read.h"
 
 #include "base/text.h"
-#include "cocoonset/memory/failover_turns.h"
 #include "cocoonset/pass/set_writes.h"
 #include "guest/checkpoint.h"
 #include "meta/deferred_check.h"
@@ -53,18 +52,6 @@ int op_pass_read_back_last(struct op_pass *pass, const char *vm_name, const char
     if (rc == 0 && !(stored.manifest && cc_text_equal(stored.digest, digest)))
         return cc_err_set(err, CC_UNAVAILABLE, "the snapshot of %s has been replaced, and is read again", vm_name);
     return rc;
-}
-
-int op_pass_read_back_failover(struct op_pass *pass, const char *vm_name, struct op_stored *copy, bool *ret_is_damaged,
-                               struct cc_err *err) {
-    int rc = op_failover_read_back(pass, vm_name, copy, err);
-
-    *ret_is_damaged = cc_snapshot_is_unusable(rc, err);
-    if (!*ret_is_damaged)
-        return rc;
-    op_pass_event(pass, CC_EVENT_WARNING, EVENT_DAMAGED,
-                  "the state that the failover of %s was to resume is damaged: %s", vm_name, err->msg);
-    return 0;
 }
 
 /* --- repairs that the set waits for ------------------------------------------------------------------------------- */

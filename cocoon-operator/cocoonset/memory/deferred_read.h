@@ -15,9 +15,6 @@ CC_YIELDS CC_MUST_USE int op_pass_read_back(struct op_pass *pass, const char *vm
  * CC_UNAVAILABLE once after a repair has replaced the tag. */
 CC_YIELDS CC_MUST_USE int op_pass_read_back_last(struct op_pass *pass, const char *vm_name, const char *digest,
                                                  bool *ret_is_damaged, struct cc_err *err);
-/* The same for a failover's unread copy, which no node can repair. CC_UNAVAILABLE while it is not the set's turn. */
-CC_YIELDS CC_MUST_USE int op_pass_read_back_failover(struct op_pass *pass, const char *vm_name, struct op_stored *copy,
-                                                     bool *ret_is_damaged, struct cc_err *err);
 
 /* Names the damage if the CocoonSnapshot that keeps a replaced or discarded guest waits for a repair; else NULL. Valid
  * until the reconcile ends. */

@@ -20,5 +20,9 @@ const char *op_failover_describe_unread(struct op_pass *pass, const struct cc_gu
 /* The steps above, for one guest. It makes no request unless that guest has failed over and has no VM yet. After an
  * error, the guest's pod must not be created. The entries of pass->guests may move in memory. */
 CC_YIELDS CC_MUST_USE int op_failover_check(struct op_pass *pass, const char *pod_name, struct cc_err *err);
+/* For a set that is being deleted and has no pods, before such a copy becomes :latest. Downloads it. A damaged one gets
+ * a kept tag, and the newest intact state replaces it in :hibernate; without one, that tag is deleted. UNAVAILABLE
+ * then, so that the next reconcile reads the tag again. */
+CC_YIELDS CC_MUST_USE int op_failover_check_last(struct op_pass *pass, const char *vm_name, struct cc_err *err);
 
 #endif

@@ -201,18 +201,33 @@ static bool endangers_states(const struct op_pass *pass, const struct op_saved_s
     return false;
 }
 
-int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+/* damaged: the copy in :hibernate if that is known to be damaged, else NULL. */
+CC_YIELDS static int resume(struct op_pass *pass, const char *pod_name, const struct op_stored *damaged,
+                            struct cc_err *err) {
     const char *vm_name = op_pass_vm_name(pass, pod_name);
     struct op_saved_states states = {0};
-    const char *damaged_tag = NULL;
+    const char *damaged_tag = damaged ? damaged->digest : NULL;
     bool is_skipped = false;
     int rc = op_saved_states_read(pass, op_guests_find(&pass->guests, pod_name), &states, err);
 
     for (size_t i = 0; i < states.count && rc == 0 && (i == 0 || is_skipped); i++) {
         struct attempt attempt cc_cleanup(attempt_done) = {{states.items[i].member, pod_name, vm_name},
                                                            .state = &states.items[i],
-                                                           .must_be_read = endangers_states(pass, &states, i)};
-        rc = try_state(pass, &attempt, &damaged_tag, &is_skipped, err);
+                                                           .must_be_read =
+                                                               damaged || endangers_states(pass, &states, i)};
+        is_skipped =
+            damaged && cc_text_equal(op_stored_annotation(damaged, CC_ANNOTATION_COPIED_FROM),
+                                     op_saved_state_mark(pass, op_guests_find(&pass->guests, pod_name), attempt.state));
+        rc = is_skipped ? 0 : try_state(pass, &attempt, &damaged_tag, &is_skipped, err);
     }
     return rc != 0 || (states.count > 0 && !is_skipped) ? rc : end_search(pass, pod_name, err);
+}
+
+int op_failover_resume(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
+    return resume(pass, pod_name, NULL, err);
+}
+
+int op_failover_replace(struct op_pass *pass, const char *pod_name, const struct op_stored *damaged,
+                        struct cc_err *err) {
+    return resume(pass, pod_name, damaged, err);
 }

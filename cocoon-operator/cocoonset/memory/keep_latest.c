@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/deferred_read.h"
+#include "cocoonset/memory/failover_check.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/keep.h"
 #include "cocoonset/pass/set_writes.h"
@@ -131,7 +132,7 @@ CC_YIELDS static int read_back(struct op_pass *pass, const char *vm_name, const 
                                bool *ret_is_damaged, struct cc_err *err) {
     struct op_stored borrowed = {.manifest = hibernate->parsed};
     if (*annotation_of(hibernate, OP_ANNOTATION_UNREAD_FOR))
-        return op_pass_read_back_failover(pass, vm_name, &borrowed, ret_is_damaged, err);
+        return op_failover_check_last(pass, vm_name, err);
     if (!op_stored_is_unread(&borrowed) || *annotation_of(hibernate, CC_ANNOTATION_COPIED_FROM))
         return 0;
     return op_pass_read_back_last(pass, vm_name, hibernate->id.digest, ret_is_damaged, err);

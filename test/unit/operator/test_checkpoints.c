@@ -1,7 +1,10 @@
 /* The numbers of checkpoints against a cache that is behind, which checkpoint outlives its set, and which
  * CocoonSnapshot a failover resumes. */
 #include "api/node.h"
+#include "meta/pod_origin.h"
 #include "meta/reboot.h"
+#include "oci/media_types.h"
+#include "oci/snapshot_copy.h"
 #include "op_harness.h"
 
 #define SPEC "{'agent':{'image':'" IMG "'},'checkpoints':{'interval':'10s','keep':1}}"
@@ -366,15 +369,37 @@ static void the_state_of_a_suspended_set_is_read_at_once(void *arg CC_UNUSED) {
     end_failover(&t);
 }
 
+static const char *manifest_at(const struct op_test *t, const char *tag) {
+    return cc_memory_registry_manifest(t->store, VM_M, cc_memory_registry_tag(t->store, VM_M, tag), NULL);
+}
+
+/* Whether a tag with that prefix has a copy of the capture, whose UID is its name. */
+static bool has_copy_of(const struct op_test *t, const char *prefix, const char *capture) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+
+    cc_memory_registry_tags(t->store, VM_M, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        if (cc_text_starts_with(tags.items[i], prefix) &&
+            cc_text_contains(manifest_at(t, tags.items[i]), cc_arena_printf(&arena, "\"v/%s/", capture)))
+            return true;
+    return false;
+}
+
 /* No node has pulled the copy, so the deletion reads it. */
-static void a_damaged_copy_keeps_the_earlier_latest(void *arg CC_UNUSED) {
-    for (int is_damaged = 0; is_damaged <= 1; is_damaged++) {
+static void a_damaged_copy_never_becomes_latest(void *arg CC_UNUSED) {
+    static const char *const captures[] = {"new", "old"};
+
+    for (size_t damaged = 0; damaged <= CC_ARRAY_LENGTH(captures); damaged++) {
         struct op_test t;
 
         begin_failover(&t);
+        put_capture(&t, "new", "2026-01-02T00:00:00Z");
         op_put_tag(&t, VM_M, "latest", IMG);
-        if (is_damaged)
-            damage_config(&t, "old");
+        char *earlier cc_cleanup(cc_free_p) = cc_xstrdup(manifest_at(&t, "latest"));
+
+        for (size_t i = 0; i < damaged; i++)
+            damage_config(&t, captures[i]);
         ck_assert_int_eq(op_pass(&t), 0);
         op_drop_pod(&t, "demo-0");
         json_t *set = op_copy(&t, "cocoonsets", "demo");
@@ -382,11 +407,17 @@ static void a_damaged_copy_keeps_the_earlier_latest(void *arg CC_UNUSED) {
         cc_json_set_text(api_at(set, "metadata", NULL), "deletionTimestamp", "2026-09-01T09:00:00Z");
         op_put(&t, set);
         t.controller->options.discard_retention_s = 0;
-        op_passes(&t, 5);
+        for (int i = 0; i < 5; i++)
+            cc_ignore(op_pass(&t), "the reconcile that replaces the copy ends with an error");
         ck_assert_msg(!op_has_tag(&t, VM_M, "hibernate"), "%s", t.err.msg);
-        ck_assert_msg(op_has_event(&t, "SnapshotDamaged") == is_damaged, "%s", t.event_log.data);
-        ck_assert(op_has_tag(&t, VM_M, "latest") && (!is_damaged || op_has_tag(&t, VM_M, "previous")));
-        end_failover(&t);
+        if (damaged < CC_ARRAY_LENGTH(captures))
+            ck_assert_msg(has_copy_of(&t, "latest", captures[damaged]), "%s", manifest_at(&t, "latest"));
+        else
+            ck_assert_str_eq(manifest_at(&t, "latest"), earlier);
+        ck_assert_msg(op_has_event(&t, "SavedStateDamaged") == (damaged > 0), "%s", t.event_log.data);
+        ck_assert(has_copy_of(&t, "previous-", "new") == (damaged > 0));
+        cc_cache_free(t.controller->options.virtual_nodes);
+        op_test_end(&t);
     }
 }
 
@@ -430,7 +461,7 @@ static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lo
                                         a_damaged_checkpoint_is_skipped_and_kept,
                                         an_intact_state_is_read_once_if_its_pod_fails,
                                         the_state_of_a_suspended_set_is_read_at_once,
-                                        a_damaged_copy_keeps_the_earlier_latest,
+                                        a_damaged_copy_never_becomes_latest,
                                         a_failed_resume_is_not_final,
                                         an_error_page_is_no_absent_base};
 

@@ -20,6 +20,7 @@
 #include "cocoonset/memory/ownership.h"
 #include "cocoonset/memory/recovery.h"
 #include "cocoonset/memory/tenancy.h"
+#include "cocoonset/memory/unlisted.h"
 #include "cocoonset/pass/encryption_warning.h"
 #include "cocoonset/pass/late_creates.h"
 #include "cocoonset/pass/new_sets.h"
@@ -62,6 +63,7 @@ CC_YIELDS static int read_objects(struct op_pass *pass, bool *ret_starts_again, 
     op_tenancy_patch(pass, &patch);
     if (*ret_starts_again) {
         op_late_create_note_new_set(pass);
+        op_unlisted_note_new_set(pass);
         return op_pass_patch_set(pass, NULL, patch, err) == 0 ? 0 : cc_err_wrap(err, "add the finalizer");
     }
     int rc = patch ? op_pass_patch_set(pass, NULL, patch, err) : 0;
@@ -95,6 +97,8 @@ CC_YIELDS static int observe_guests(struct op_pass *pass, struct cc_err *err) {
         cc_ignore(op_losses_observe(pass, &(struct cc_err){0}), "it only lets the status show the refusal");
     if (rc == 0)
         rc = op_late_writes_await(pass, err);
+    if (rc == 0)
+        rc = op_step_unlisted(pass, err);
     if (rc == 0)
         rc = op_step_recovery(pass, err);
     if (rc == 0)

@@ -6,6 +6,7 @@
 #include "base/text.h"
 #include "full_disk.h"
 #include "meta/keys.h"
+#include "events.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
@@ -242,13 +243,6 @@ void story_boot_deferred(struct sim_world *world) {
     finish(world);
 }
 
-static bool has_event(const struct sim_world *world, const char *reason) {
-    json_t *list cc_cleanup(cc_json_decref_p) = NULL;
-
-    fake_kube_request(world->api, "GET", "/api/v1/namespaces/" SIM_NAMESPACE "/events", NULL, NULL, &list);
-    return sim_find_by(cc_json_member(list, "items"), "reason", reason);
-}
-
 CC_YIELDS static void boot_refused(struct sim_world *world) {
     sim_sleep(world, 5000); /* until the Node is registered */
     sim_user_cordon(world, "node-0", true);
@@ -263,7 +257,7 @@ CC_YIELDS static void boot_refused(struct sim_world *world) {
         sim_violation(world, "f", "a set that has never booted is not suspended");
     story_suspend(world, false);
     sim_sleep(world, 120000);
-    if (is_plain(world) && (!has_event(world, "CreateBringUpFailed") || has_event(world, "RestoreFailed")))
+    if (is_plain(world) && (!story_has_event(world, "CreateBringUpFailed") || story_has_event(world, "RestoreFailed")))
         sim_violation(world, "f", "the events do not tell of a refused first boot");
     story_delete_set(world);
 }

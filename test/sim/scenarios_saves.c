@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "meta/keys.h"
+#include "events.h"
 #include "scenarios.h"
 #include "support/node/fake_host_internal.h"
 
@@ -132,13 +133,6 @@ static bool has_phase(const struct sim_world *world, const char *set, const char
     return cc_text_equal(cc_json_text(cc_json_member(sim_set(world, set), "status"), "phase"), phase);
 }
 
-static bool has_event(const struct sim_world *world, const char *reason) {
-    json_t *list cc_cleanup(cc_json_decref_p) = NULL;
-
-    fake_kube_request(world->api, "GET", "/api/v1/namespaces/" SIM_NAMESPACE "/events", NULL, NULL, &list);
-    return sim_find_by(cc_json_member(list, "items"), "reason", reason) != NULL;
-}
-
 /* Twelve sets of one host wait for its push slot, for longer than a suspend may take. */
 void story_push_queue(struct sim_world *world) {
     char names[QUEUED_SETS][4];
@@ -163,7 +157,7 @@ void story_push_queue(struct sim_world *world) {
             stopped += !vk_vm_is_running(vm->record);
         for (size_t i = 0; i < QUEUED_SETS; i++)
             suspended += has_phase(world, names[i], "Suspended");
-        if (stopped > 1 || has_event(world, "SuspendTimedOut") || ms > 2 * SUSPEND_TIMEOUT_MS)
+        if (stopped > 1 || story_has_event(world, "SuspendTimedOut") || ms > 2 * SUSPEND_TIMEOUT_MS)
             sim_violation(world, "f", "%zu guests are stopped for one push slot, or a suspend in the queue timed out",
                           stopped);
     }
@@ -180,7 +174,7 @@ void story_push_stuck(struct sim_world *world) {
     fake_host_set_latency(world->hosts[0], "snapshot export", SUSPEND_TIMEOUT_MS + 60000);
     story_suspend(world, true);
     sim_sleep(world, SUSPEND_TIMEOUT_MS + 10000);
-    if (is_plain(world) && !has_event(world, "SuspendTimedOut"))
+    if (is_plain(world) && !story_has_event(world, "SuspendTimedOut"))
         sim_violation(world, "f", "a suspend that is stuck is not reported after 3 minutes");
     fake_host_set_latency(world->hosts[0], "snapshot export", 0);
     story_settle(world);

@@ -3,12 +3,12 @@
  * the nodes' state-loss annotations; op_loss_record is for a step that knows the cause better. A loss is announced when
  * its entry has been stored, and the entry keeps it from being announced again. Causes: cocoonset/pass/events.h.
  *
- * These losses are not reported: that of a guest which the status has never listed; a cold boot, if every write to
- * its pod fails until vk-cocoon restarts; and what a resumed guest did before its pod was deleted unsaved, if the
- * operator was down from before the resume. `OlderSnapshot`, or `PodReplaced` without a registry, may be a false
- * alarm if the operator did not see how the pod ended. So may `SnapshotGone`, if a backup was taken before the guest
- * first started. A pod that is deleted by force before it reports `hibernated` counts as deleted while running, even
- * during its push. */
+ * These losses are not reported: that of a guest which the status has never listed, and what a resumed guest did before
+ * its pod went unsaved if the operator was down from before the resume, unless unlisted.h finds its base; and a cold
+ * boot, if every write to its pod fails until vk-cocoon restarts. `OlderSnapshot`, or `PodReplaced` without a registry,
+ * may be a false alarm if the operator did not see how the pod ended. So may `SnapshotGone`, if a backup was taken
+ * before the guest first started. A pod that is deleted by force before it reports `hibernated` counts as deleted while
+ * running, even during its push. */
 #ifndef OP_COCOONSET_MEMORY_LOSSES_H
 #define OP_COCOONSET_MEMORY_LOSSES_H
 

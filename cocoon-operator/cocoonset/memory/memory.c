@@ -71,9 +71,17 @@ int op_memory_observe(struct op_pass *pass, struct cc_err *err) {
     return rc != 0 || !has_departed ? rc : op_pass_store(pass, err);
 }
 
-static void put_number(struct op_pass *pass, int32_t previous, json_t *metadata) {
-    cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_EPOCH,
-                        cc_arena_printf(&pass->arena, "%d", (int)previous + 1));
+int32_t op_memory_next_number(struct op_pass *pass, const char *pod_name) {
+    int32_t last = op_record_get(&pass->memories, pod_name).id.epoch.pod;
+    const struct cc_cocoonset_status *history = &pass->set->status;
+    /* A first pod has no entry before its first commit. */
+    bool had_pod = (pass->guests.items && op_guests_find(&pass->guests, pod_name)) ||
+                   op_loss_find(history->losses, history->loss_count, pod_name);
+    return (last == 0 && had_pod ? 1 : last) + 1;
+}
+
+static void put_number(struct op_pass *pass, int32_t number, json_t *metadata) {
+    cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_EPOCH, cc_arena_printf(&pass->arena, "%d", (int)number));
 }
 
 static void put_snapshot(struct op_pass *pass, const struct cc_memory_id *id, json_t *metadata) {
@@ -85,11 +93,7 @@ void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, const st
     if (!op_memory_is_on(pass))
         return;
     struct cc_memory_id id = op_record_get(&pass->memories, pod_name).id;
-    const struct cc_cocoonset_status *history = &pass->set->status;
-    /* A first pod has no entry before its first commit. */
-    bool had_pod = (pass->guests.items && op_guests_find(&pass->guests, pod_name)) ||
-                   op_loss_find(history->losses, history->loss_count, pod_name);
-    put_number(pass, id.epoch.pod == 0 && had_pod ? 1 : id.epoch.pod, metadata);
+    put_number(pass, op_memory_next_number(pass, pod_name), metadata);
     cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_FAILS_OVER, "true");
     if (pass->generation > 1)
         cc_pod_metadata_put(metadata, NULL, "annotations", CC_KEY_CREATED_FOR,
@@ -106,7 +110,7 @@ void op_memory_annotate(struct op_pass *pass, const struct cc_pod *pod, json_t *
         return;
     struct cc_memory_id id = op_record_get(&pass->memories, pod->base.meta.name).id, shown = cc_pod_memory(pod);
     if (!*cc_pod_annotation(pod, CC_KEY_EPOCH))
-        put_number(pass, id.epoch.pod, metadata);
+        put_number(pass, id.epoch.pod + 1, metadata);
     cc_pod_metadata_put(metadata, &pod->base.meta, "annotations", CC_KEY_FAILS_OVER, "true");
     /* A rollback has replaced the snapshot of that epoch. */
     if (*id.digest && *shown.digest && !op_pod_has_vm(pod) && cc_epoch_compare(id.epoch, shown.epoch) == 0 &&

@@ -23,6 +23,8 @@ CC_YIELDS CC_MUST_USE int op_memory_choose(struct op_pass *pass, const char *pod
 CC_YIELDS CC_MUST_USE int op_memory_has_tag(struct op_pass *pass, const char *pod_name, const char *vm_name, bool *ret,
                                             struct cc_err *err);
 
+/* Of the slot's next pod. */
+int32_t op_memory_next_number(struct op_pass *pass, const char *pod_name);
 /* Add the number and the snapshot to the metadata of a pod to be created, after op_memory_choose; or of a patch. */
 void op_memory_annotate_new(struct op_pass *pass, const char *pod_name, const struct op_tag *snapshot,
                             json_t *metadata);

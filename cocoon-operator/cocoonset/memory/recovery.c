@@ -221,7 +221,7 @@ CC_YIELDS static int check_resume(struct op_pass *pass, const char *pod_name, st
     const struct cc_pod *pod;
     struct op_choice found = {0};
 
-    if (!*memory.id.digest || op_pods_find(&pass->pods, pod_name) ||
+    if (!*memory.id.digest || op_pods_find(&pass->pods, pod_name) || cc_strlist_has(&pass->postponed_pods, pod_name) ||
         (memory.stage < OP_MEMORY_CREATING && (pass->was_suspended || !op_pass_hold(pass, pod_name).is_waking)))
         return 0;
     const char *vm_name = op_pass_vm_name(pass, pod_name);

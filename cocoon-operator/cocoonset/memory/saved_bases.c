@@ -9,10 +9,9 @@ const char *op_saved_base_mark(struct op_pass *pass, const struct cc_guest_statu
     return cc_arena_printf(&pass->arena, "%s/" OP_MARK_RECORDED_BASE, guest->vm_id);
 }
 
-/* Reads the base as a snapshot, and leaves *ret empty unless the set owns one. A response that is no manifest, such as
- * the error page of a proxy, must not pass for an absent tag. */
-CC_YIELDS static int read_base(struct op_pass *pass, const char *vm_name, const char *tag, struct op_stored *ret,
-                               struct cc_err *err) {
+/* A response that is no manifest, such as the error page of a proxy, must not pass for an absent tag. */
+int op_saved_base_read(struct op_pass *pass, const char *vm_name, const char *tag, struct op_stored *ret,
+                       struct cc_err *err) {
     struct cc_base_tag base cc_cleanup(cc_base_tag_done) = {0};
     struct cc_snapshot_owner user = op_pass_owner(pass);
     bool is_unreadable = false;
@@ -64,7 +63,7 @@ int op_base_serves_failover(struct op_pass *pass, const struct cc_pod *pod, bool
 CC_YIELDS static int add_base(struct op_pass *pass, const struct cc_guest_status *guest, const char *tag,
                               struct op_saved_states *states, struct cc_err *err) {
     struct op_stored base cc_cleanup(op_stored_done) = {0};
-    int rc = read_base(pass, op_pass_vm_name(pass, guest->pod_name), tag, &base, err);
+    int rc = op_saved_base_read(pass, op_pass_vm_name(pass, guest->pod_name), tag, &base, err);
 
     if (!base.manifest)
         return rc;
@@ -96,7 +95,7 @@ int op_saved_bases_add(struct op_pass *pass, const struct cc_guest_status *guest
 
 int op_saved_base_read_manifest(struct op_pass *pass, const char *vm_name, const struct op_saved_state *state,
                                 struct op_stored *ret, struct cc_err *err) {
-    int rc = read_base(pass, vm_name, state->base_tag, ret, err);
+    int rc = op_saved_base_read(pass, vm_name, state->base_tag, ret, err);
 
     if (ret->manifest && !state->is_copy) /* the mark of an interrupted failover would hide the position */
         cc_strmap_remove(&ret->manifest->annotations, CC_ANNOTATION_COPIED_FROM);

@@ -14,6 +14,9 @@ struct op_saved_states {
     struct op_saved_state *items; /* the newest first */
     size_t count;
 };
+/* Reads that base as a snapshot, and leaves *ret empty unless the set owns one. */
+CC_YIELDS CC_MUST_USE int op_saved_base_read(struct op_pass *pass, const char *vm_name, const char *tag,
+                                             struct op_stored *ret, struct cc_err *err);
 /* Appends up to two states, for which the caller provides the room. Does not sort them. */
 CC_YIELDS CC_MUST_USE int op_saved_bases_add(struct op_pass *pass, const struct cc_guest_status *guest,
                                              struct op_saved_states *states, struct cc_err *err);

@@ -270,4 +270,29 @@ MUTANTS = [
         "why": "the node keeps an evicted pod for ever, since the status does not show its loss",
         "edits": [(PODS, "    guest->is_host_lost = true;\n", "")],
     },
+    {
+        "name": "unlisted-base-is-ignored",
+        "scenario": "v3-unlisted-gone",
+        "why": "a guest that was lost before any status listed it boots fresh",
+        "edits": [(OP + "memory/unlisted.c", "if (has_unlisted_guest(pass, &slot))", "if (has_unlisted_guest(pass, &slot) && !pod_name)")],
+    },
+    {
+        "name": "unlisted-trusts-a-new-node",
+        "scenario": "v3-unlisted-replaced",
+        "why": "a guest whose host was replaced passes for one that its user deleted",
+        "edits": [(OP + "memory/unlisted.c", "CC_NS_PER_S >= pod_created_s;", "CC_NS_PER_S >= 2 * pod_created_s;")],
+    },
+    {
+        "name": "unlisted-resume-is-ignored",
+        "scenario": "v3-unlisted-resumed",
+        "why": "a guest that resumed unseen goes back behind its periodic copy",
+        "edits": [(OP + "memory/unlisted.c", ".stage >= OP_MEMORY_CREATING", ".stage > OP_MEMORY_RESUMING")],
+    },
+    {
+        "name": "given-up-base-is-resumed",
+        "scenario": "v3-unlisted-given-up",
+        "why": "a new operator brings back a guest whose pod was deleted",
+        "edits": [(OP + "memory/unlisted.c", "!is_accounted_for(pass, slot, vm_id) &&", "(is_accounted_for(pass, slot, vm_id) || vm_id) &&"),
+                  (OP + "memory/unlisted.c", ": epoch.pod >= op_memory_next_number(pass, slot->pod_name);", ": epoch.pod > 0;")],
+    },
 ]

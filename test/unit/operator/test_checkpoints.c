@@ -451,6 +451,63 @@ static void an_error_page_is_no_absent_base(void *arg CC_UNUSED) {
     end_failover(&t);
 }
 
+#define LOSS_OF(vm)                                                                                                    \
+    "{'stateLosses':[{'podName':'demo-0','vmID':'" vm "','cause':'PodReplaced','time':'2026-01-01T00:00:00Z'}]}"
+
+/* A periodic copy of the first pod's VM, with one annotation changed. */
+static void put_base(struct op_test *t, struct cc_pair change) {
+    const struct cc_pair pairs[] = {{CC_ANNOTATION_OWNER_CLUSTER, "here"},
+                                    {CC_ANNOTATION_OWNER_NAMESPACE, "ns"},
+                                    {CC_ANNOTATION_OWNER_SET, "demo"},
+                                    {CC_ANNOTATION_SET_UID, SET_UID},
+                                    {CC_ANNOTATION_POSITION, "1.0 running 1700000000 p"},
+                                    {CC_ANNOTATION_SAVED_FROM, "v"},
+                                    {CC_ANNOTATION_FROM_NODE, "node-a"},
+                                    change};
+    struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
+    char digest[CC_DIGEST_BYTES];
+
+    op_put_tag(t, VM_M, "source", IMG);
+    ck_assert_int_eq(cc_snapshot_read_manifest(&t->registry, VM_M, "source", &manifest, digest, &t->err), 0);
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(pairs); i++)
+        cc_strmap_set(&manifest->annotations, &manifest->arena, pairs[i].key, pairs[i].value);
+    manifest->artifact_type = CC_TYPE_BASE_V3;
+    ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, "base", digest, &t->err), 0);
+}
+
+static void only_the_sets_own_unlisted_guest_is_resumed(void *arg CC_UNUSED) {
+    static const struct {
+        struct cc_pair change;
+        const char *status;
+        bool resumes;
+    } rows[] = {{{"a", "b"}, NULL, true},
+                {{CC_ANNOTATION_SET_UID, "earlier"}, NULL, false},
+                {{CC_ANNOTATION_SET_UID, ""}, NULL, false},
+                {{CC_ANNOTATION_OWNER_CLUSTER, "there"}, NULL, false},
+                {{CC_ANNOTATION_OWNER_NAMESPACE, "other"}, NULL, false},
+                {{CC_ANNOTATION_POSITION, "1.1 hibernated 1700000000 p"}, NULL, false},
+                {{"a", "b"}, LOSS_OF("later"), false},
+                {{CC_ANNOTATION_POSITION, "2.0 running 1700000000 p"}, LOSS_OF("v"), false},
+                {{CC_ANNOTATION_POSITION, "2.0 running 1700000000 p"}, LOSS_OF("earlier"), true}};
+
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
+        struct op_test t;
+
+        op_test_begin(&t, true);
+        struct cc_cache *nodes = t.controller->options.virtual_nodes = op_new_cache(&t, &cc_node_resource);
+
+        t.controller->options.cluster_id = "here";
+        op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", rows[i].status);
+        put_base(&t, rows[i].change);
+        ck_assert_msg(op_pass(&t) == 0 && op_has_pod(&t, "demo-0"), "row %zu: %s", i, t.err.msg);
+        ck_assert_msg(op_has_tag(&t, VM_M, "hibernate") == rows[i].resumes, "row %zu: %s", i, t.event_log.data);
+        ck_assert(op_has_event(&t, "(OlderSnapshot): its VM on node node-a was lost") == rows[i].resumes);
+        ck_assert(op_has_event(&t, "GuestMayBeLost") == !rows[i].resumes);
+        cc_cache_free(nodes);
+        op_test_end(&t);
+    }
+}
+
 static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm,
                                         an_old_ready_condition_does_not_keep_it,
                                         a_lower_number_never_follows,
@@ -463,7 +520,8 @@ static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lo
                                         the_state_of_a_suspended_set_is_read_at_once,
                                         a_damaged_copy_never_becomes_latest,
                                         a_failed_resume_is_not_final,
-                                        an_error_page_is_no_absent_base};
+                                        an_error_page_is_no_absent_base,
+                                        only_the_sets_own_unlisted_guest_is_resumed};
 
 START_TEST(checkpoints__cases) {
     cc_test_run_virtual(cases[_i], NULL);

@@ -9,6 +9,7 @@
 #include "meta/deferred_check.h"
 #include "meta/disk_pressure.h"
 #include "meta/local_capture.h"
+#include "meta/pod_origin.h"
 #include "meta/snapshot_owner.h"
 #include "obs/log.h"
 #include "oci/late_write.h"
@@ -353,6 +354,7 @@ void vk_capture_describe(struct vk_op *op, const char *name, const char *tag, st
 
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, annotations, &op->arena);
+    cc_pod_origin_apply(op->pod, annotations, &op->arena);
     vk_guest_facts_export(op->entry, annotations, &op->arena);
     if (tag)
         cc_strmap_set(annotations, &op->arena, CC_ANNOTATION_KEPT_AS, tag);

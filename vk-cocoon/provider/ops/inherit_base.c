@@ -155,6 +155,7 @@ static void relabel(struct vk_op *op, const struct cc_pod *live, struct cc_wall 
         cc_strmap_remove(annotations, dropped[i]);
     cc_snapshot_owner_of_pod(op->pod, &owner);
     cc_snapshot_owner_apply(&owner, annotations, &manifest->arena);
+    cc_pod_origin_apply(op->pod, annotations, &manifest->arena);
     vk_guest_facts_export(op->entry, annotations, &manifest->arena);
     cc_position_apply(&position, annotations, &manifest->arena);
     cc_strmap_set(annotations, &manifest->arena, CC_ANNOTATION_SAVED, cc_rfc3339_seconds(saved, time));

@@ -194,6 +194,8 @@ CC_YIELDS static int run(struct op_pass *pass, struct cc_reconcile_result *ret, 
     if (rc == 0)
         rc = op_pass_store(pass, err);
     if (rc == 0)
+        rc = op_losses_observe_kept(pass, err);
+    if (rc == 0)
         op_late_pins_sweep(pass);
     return rc != 0 || ends ? rc : op_sync_remaining_generations(pass, err);
 }

@@ -275,15 +275,6 @@ bool sim_named_is_restoring(const json_t *set) {
     return cc_text_equal(phase, "Hibernating") || cc_text_equal(phase, "Replacing");
 }
 
-/* The operator keeps a guest's last copy again until the slot's next pod reports the loss, which names that copy. */
-static bool is_of_listed_guest(const json_t *set, const json_t *snapshot) {
-    const json_t *member = json_array_get(cc_json_path(snapshot, "status", "members", NULL), 0);
-    const char *kind = cc_json_text(cc_json_path(snapshot, "metadata", "labels", NULL), CC_KEY_SNAPSHOT_KIND);
-
-    return cc_text_equal(kind, CC_KIND_DISCARDED) && cc_json_text(member, "podUID") && !cc_json_text(member, "vmID") &&
-           sim_find_by(cc_json_path(set, "status", "guests", NULL), "podUID", cc_json_text(member, "podUID"));
-}
-
 static const char *why_not_at_rest(const struct sim_world *world, const json_t *snapshot) {
     const char *reason = sim_condition(snapshot, "Ready", "reason");
     const char *set = cc_json_text(cc_json_path(snapshot, "metadata", "labels", NULL), CC_KEY_SET_NAME);
@@ -294,8 +285,7 @@ static const char *why_not_at_rest(const struct sim_world *world, const json_t *
         return "has outlived its set";
     if (cc_json_text(cc_json_member(snapshot, "status"), "completionTime"))
         return cc_json_path(snapshot, "spec", "ttlSecondsAfterFinished", NULL) &&
-                       cc_json_int(cc_json_member(snapshot, "spec"), "ttlSecondsAfterFinished", 0) < 600 &&
-                       !(set && is_of_listed_guest(sim_set(world, set), snapshot))
+                       cc_json_int(cc_json_member(snapshot, "spec"), "ttlSecondsAfterFinished", 0) < 600
                    ? "has not expired"
                    : NULL;
     return cc_text_equal(reason, "SourceNotFound") || cc_text_equal(reason, "SourceNotReady") ? NULL : "is pending";

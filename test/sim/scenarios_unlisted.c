@@ -223,6 +223,33 @@ CC_YIELDS static void given_up(struct sim_world *world) {
     story_delete_set(world);
 }
 
+/* A sub-agent gets its next pod only once the main agent is Ready. */
+CC_YIELDS static void slot_waits(struct sim_world *world) {
+    make_copies(world);
+    sim_ledger_add_set(world, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.replicas = 1, .image = STORY_IMAGE, .policy = "always"});
+    sim_sleep(world, OUTAGE_MS);
+    sim_copies_end(world);
+    size_t host = story_index_of(world, "a-0");
+
+    sim_user_cordon(world, world->nodes[1 - host].name, true);
+    sim_host_lose(world, host);
+    sim_user_delete_pod(world, "a-1");
+    sim_user_taint_out_of_service(world, sim_host_name(host), true);
+    sim_sleep(world, 2 * (int64_t)OUTAGE_MS);
+    const json_t *loss =
+        sim_find_by(cc_json_path(sim_set(world, "a"), "status", "stateLosses", NULL), "podName", "a-1");
+    json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+
+    expect(world, json_array_size(snapshots) == 0, "the last copy has expired");
+    expect(world, cc_text_contains(cc_text_or(cc_json_text(loss, "message"), ""), "a-1-discarded-"),
+           "the loss names the last copy");
+    sim_user_cordon(world, world->nodes[1 - host].name, false);
+    replace_tainted(world, host);
+    story_settle(world);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
     {"v3-unlisted-evicted", "a guest that no status has listed is evicted, and its host is lost", 2, evicted},
     {"v3-unlisted-tainted", "such a guest has a periodic copy, and its host is lost", 2, tainted},
@@ -233,4 +260,5 @@ SIM_SCENARIOS = {
     {"v3-unlisted-uncopied", "its pod goes with its Node before its first copy", 2, gone_without_copy},
     {"v3-unlisted-resumed", "a guest resumes, is copied and is lost while no operator runs", 2, gone_after_resume},
     {"v3-unlisted-given-up", "a new operator finds the base of a guest whose pod was deleted", 2, given_up},
+    {"brief-undo-slot-waits", "a deleted guest's last copy expires while its slot has no pod", 2, slot_waits},
 };

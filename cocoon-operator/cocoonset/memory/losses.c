@@ -550,11 +550,13 @@ int op_losses_store(struct op_pass *pass, struct cc_err *err) {
     return rc;
 }
 
-int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
+CC_YIELDS static int observe_all_missing(struct op_pass *pass, bool only_kept, struct cc_err *err) {
     bool must_store = false;
     int rc = 0;
-    for (size_t i = cc_cocoonset_is_suspended(pass->set) ? pass->guests.count : 0; i-- > 0 && rc == 0;) {
+    for (size_t i = pass->guests.count; i-- > 0 && rc == 0;) {
         struct cc_guest_status *guest = &pass->guests.items[i];
+        if (only_kept && !(op_guest_is_deleted(guest) && *op_discards_note(pass, guest->pod_name)))
+            continue;
         if (!guest->hibernated && op_is_managed_slot(pass->set, guest->pod_name) &&
             !op_pods_find(&pass->pods, guest->pod_name) && !cc_strlist_has(&pass->postponed_pods, guest->pod_name))
             rc = observe_missing(pass, guest, &must_store, err);
@@ -562,6 +564,14 @@ int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
     if (rc != 0)
         pass->guests = (struct op_guests){0}; /* as in op_losses_observe */
     return rc == 0 && must_store ? op_losses_store(pass, err) : rc;
+}
+
+int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err) {
+    return cc_cocoonset_is_suspended(pass->set) ? observe_all_missing(pass, false, err) : 0;
+}
+
+int op_losses_observe_kept(struct op_pass *pass, struct cc_err *err) {
+    return observe_all_missing(pass, true, err);
 }
 
 /* The pod is read live, because the entry must not return to a pod that it has left. */

@@ -22,6 +22,9 @@ CC_YIELDS CC_MUST_USE int op_losses_observe(struct op_pass *pass, struct cc_err 
 
 /* The same for the running guests of a suspended set whose pods have gone, unless those are postponed. */
 CC_YIELDS CC_MUST_USE int op_losses_observe_missing(struct op_pass *pass, struct cc_err *err);
+/* The same for the deleted guests that have been kept (discards.h), once the reconcile has created what pods it can.
+ * While such a guest is listed, its last copy would be kept again after each expiry. */
+CC_YIELDS CC_MUST_USE int op_losses_observe_kept(struct op_pass *pass, struct cc_err *err);
 /* Stores pass->guests, and announces the losses that op_loss_record has noted. Their guests stay listed, but the
  * entries move in memory. After an error the reconcile must end. */
 CC_YIELDS CC_MUST_USE int op_losses_store(struct op_pass *pass, struct cc_err *err);

@@ -86,4 +86,10 @@ MUTANTS = [
         "why": "a sub-agent that was scaled away gets no CocoonSnapshot, so users cannot find it and it never expires",
         "edits": [(OP + "pass/status_writes.c", "i < pass->postponed_pods.count;", "i < pass->postponed_pods.count && false;")],
     },
+    {
+        "name": "last-copy-never-expires",
+        "scenario": "brief-undo-slot-waits",
+        "why": "a deleted guest is kept again after each expiry while its slot has no pod",
+        "edits": [("cocoon-operator/cocoonset/reconcile.c", "rc = op_losses_observe_kept(pass, err);", "(void)pass;")],
+    },
 ]

@@ -231,7 +231,26 @@ CC_YIELDS static void save_waived(struct sim_world *world) {
     settle_with(world, DISK_BYTES);
 }
 
+/* The set is removed without its finalizer, and another takes its name while its pod still terminates. */
+CC_YIELDS static void save_not_waived(struct sim_world *world) {
+    struct fake_host *host = sim_watch_host(world, 0);
+
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    if (world->is_failed)
+        return;
+    host->free_bytes = LOW_BYTES;
+    sim_user_delete_set(world, "a");
+    expect_not_begun(world, LOW_BYTES, "vm rm");
+    fake_kube_drop(world->api, "cocoonsets", SIM_NAMESPACE, "a");
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    sim_sleep(world, 15 * NOTICE_MS);
+    settle_with(world, DISK_BYTES);
+    story_delete_set(world);
+}
+
 SIM_SCENARIOS = {
+    {"full-disk-save-of-namesake", "the policy of a later set of that name does not waive that save", 1,
+     save_not_waived},
     {"full-disk-save-waived", "a deleted guest whose save does not fit stays until its policy is never", 1,
      save_waived},
 };

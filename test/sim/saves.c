@@ -56,10 +56,11 @@ static bool is_pod_exempt(const json_t *set, const json_t *pod) {
 }
 
 static bool is_waived_now(const struct sim_world *world, const struct sim_vm *vm) {
-    const json_t *pod = sim_pod(world, vm->pod);
+    const json_t *pod = sim_pod(world, vm->pod), *set = sim_set(world, vm->set);
 
     return sim_is_deleting(pod) && sim_disk_is_full(world, sim_text(pod, "spec", "nodeName")) &&
-           cc_text_equal(sim_text(sim_set(world, vm->set), "spec", "snapshotPolicy"), "never");
+           cc_text_equal(sim_text(set, "spec", "snapshotPolicy"), "never") &&
+           sim_find_by(cc_json_path(pod, "metadata", "ownerReferences", NULL), "uid", sim_text(set, "metadata", "uid"));
 }
 
 bool sim_saves_is_waived(const struct sim_world *world, const struct sim_vm *vm) {

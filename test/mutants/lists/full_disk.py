@@ -16,7 +16,13 @@ MUTANTS = [
         "name": "full-disk-waives-every-save",
         "scenario": "full-disk-save-waived",
         "why": "a deleted guest whose save does not fit is removed although its set wants it kept",
-        "edits": [(VK + "ops/delete.c", 'object && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");', "object != NULL;")],
+        "edits": [(VK + "ops/delete.c", 'is_own && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");', "is_own;")],
+    },
+    {
+        "name": "namesake-waives-a-save",
+        "scenario": "full-disk-save-of-namesake",
+        "why": "the policy of a later set removes a guest that its own set wanted kept",
+        "edits": [(VK + "ops/delete.c", "owner && cc_text_equal(object->meta.uid, owner->uid);", "owner;")],
     },
     {
         "name": "full-disk-never-unpauses",

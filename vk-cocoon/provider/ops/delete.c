@@ -166,7 +166,7 @@ static int save_and_push(struct vk_op *op, struct targets targets, bool is_saved
 }
 
 /* A terminating pod keeps its policy. A guest that has filled the disk could then never be deleted, so for a save that
- * does not fit, the set's present policy counts. */
+ * does not fit, the set's present policy counts. A later set of that name has no say. */
 static bool is_save_waived(struct vk_op *op) {
     struct cc_object *object = NULL;
     struct cc_err err = {0};
@@ -174,7 +174,9 @@ static bool is_save_waived(struct vk_op *op) {
     if (vk_space_fits_save(op->provider, op->entry->vm, VK_SPACE_DELETE) ||
         cc_text_is_empty(cc_owner_set(&op->pod->base.meta)) || vk_set_read(op, &object, &err) != 0)
         return false;
-    bool is_waived = object && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");
+    const struct cc_owner_reference *owner = cc_object_controller(&op->pod->base.meta);
+    bool is_own = object && owner && cc_text_equal(object->meta.uid, owner->uid);
+    bool is_waived = is_own && cc_text_equal(cc_cocoonset_of(object)->snapshot_policy, "never");
 
     cc_object_unref(object);
     return is_waived;

@@ -13,7 +13,7 @@
 
 #define OP_BASE_SWEEPS_MAX 65536 /* pending repositories; beyond that the oldest is dropped */
 
-/* Pointers are borrowed, except `pending`. */
+/* Pointers are borrowed, except the private ones. */
 struct op_base_sweeper {
     const struct cc_registry *registry; /* NULL = none, and nothing is done */
     const char *cluster_id;             /* likewise */
@@ -23,7 +23,13 @@ struct op_base_sweeper {
     int32_t discard_retention_s;
     int64_t late_write_ms;
     json_t *pending; /* private: failed attempts by repository */
+    json_t *records; /* private: by the name of a deleted set's ConfigMap, its repositories as keys */
 };
+
+/* Before a deleted set loses its finalizer: records its repositories in a ConfigMap of the policy's namespace, where
+ * users can neither forge nor remove it. Idempotent. A refusal is only logged. */
+CC_YIELDS CC_MUST_USE int op_base_sweep_record(const struct op_retention_policy *policy, const struct cc_kube *kube,
+                                               const struct cc_object *set, struct cc_err *err);
 
 /* Before cc_cache_start. The caches must be freed before op_base_sweeper_done. */
 void op_base_sweeper_watch(struct op_base_sweeper *sweeper);

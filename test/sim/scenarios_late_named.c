@@ -3,6 +3,7 @@
 
 #include "base/alloc.h"
 #include "base/json.h"
+#include "late_requests.h"
 #include "meta/keys.h"
 #include "oci/reference.h"
 #include "tag_clones.h"
@@ -199,3 +200,64 @@ void story_late_base_forgotten(struct sim_world *world) {
     sim_host_replace(world, 0);
     story_settle(world);
 }
+
+/* No pod waits for the write, and its host is lost with the journal. */
+CC_YIELDS static void delete_set_before_base(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    story_suspend(world, true);
+    await_held_write(world, CC_TAG_BASE);
+    sim_host_lose(world, 0);
+    sim_user_delete_set(world, "a");
+    sim_user_delete_node(world, world->nodes[0].name);
+    for (int ms = 0; ms < 10 * SEND_MS && sim_set(world, "a"); ms += 100)
+        sim_sleep(world, 100);
+}
+
+CC_YIELDS static void replace_host(struct sim_world *world) {
+    sim_sleep(world, 2 * (int64_t)SIM_LATE_MAX_MS);
+    sim_host_replace(world, 0);
+    story_settle(world);
+}
+
+CC_YIELDS static void base_after_restart(struct sim_world *world) {
+    delete_set_before_base(world);
+    sim_daemon_kill(&world->operators[0], "before its sweep");
+    replace_host(world);
+}
+
+CC_YIELDS static void base_before_outage(struct sim_world *world) {
+    delete_set_before_base(world);
+    sim_sleep(world, SIM_LATE_MAX_MS + WORK_MS);
+    world->registry_is_down = true;
+    sim_sleep(world, 20 * (int64_t)SEND_MS);
+    world->registry_is_down = false;
+    replace_host(world);
+}
+
+/* The first set is removed without its finalizer, and the second has no sub-agent. */
+CC_YIELDS static void base_of_namesake(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.replicas = 1, .policy = "never"});
+    story_suspend(world, true);
+    story_settle(world);
+    story_suspend(world, false);
+    story_settle(world);
+    sim_host_lose(world, 0);
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, WORK_MS);
+    fake_kube_drop(world->api, "cocoonsets", SIM_NAMESPACE, "a");
+    sim_user_delete_node(world, world->nodes[0].name);
+    sim_sleep(world, WORK_MS);
+    sim_user_create_set(world, "a", &(struct sim_set_spec){.image = STORY_IMAGE, .policy = "never"});
+    sim_sleep(world, 4 * (int64_t)SEND_MS);
+    replace_host(world);
+    story_delete_set(world);
+}
+
+SIM_SCENARIOS = {
+    {"v3-base-of-namesake", "a removed set leaves a base in a slot that the next set of its name lacks", 1,
+     base_of_namesake},
+    {"v3-late-base-outage", "a base arrives after its set and host have gone, and the registry then fails", 1,
+     base_before_outage},
+    {"v3-late-base-unawaited", "a base arrives after its set and host have gone, and the operator restarts", 1,
+     base_after_restart},
+};

@@ -26,6 +26,7 @@
 #include "oci/reference.h"
 #include "pods/live.h"
 #include "pods/pending_copies.h"
+#include "retention/base_sweeper.h"
 #include "store/copies.h"
 #include "store/tags.h"
 
@@ -369,5 +370,10 @@ int op_step_delete(struct op_pass *pass, struct cc_reconcile_result *ret, struct
     }
     if (rc == 0)
         rc = settle_snapshots(pass, &names, &ownerless_vms, &is_settled, err);
-    return rc != 0 || !is_settled || !is_final || op_late_writes_are_pending(pass) ? rc : remove_finalizer(pass, err);
+    if (rc != 0 || !is_settled || !is_final || op_late_writes_are_pending(pass))
+        return rc;
+    const struct op_cocoonset_options *options = &pass->controller->options;
+
+    rc = op_memory_is_on(pass) ? op_base_sweep_record(&options->retention, options->kube, &pass->set->base, err) : 0;
+    return rc != 0 ? rc : remove_finalizer(pass, err);
 }

@@ -106,4 +106,22 @@ MUTANTS = [
         "why": "only the journal on the lost host named that base",
         "edits": [NO_SWEEP],
     },
+    {
+        "name": "sweep-is-forgotten",
+        "scenario": "v3-late-base-unawaited",
+        "why": "only the operator that has restarted knew of the deleted set",
+        "edits": [("cocoon-operator/retention/base_sweeper.c", "has_records || load_records(sweeper);", "has_records || !sweeper->pending ? load_records(sweeper) : false;")],
+    },
+    {
+        "name": "sweep-ends-in-an-outage",
+        "scenario": "v3-late-base-outage",
+        "why": "a base stays because the registry was down for five sweeps",
+        "edits": [("cocoon-operator/retention/base_sweeper.c", "+ !cc_code_is_transient(failure.code);", "+ 1;")],
+    },
+    {
+        "name": "namesake-keeps-a-base",
+        "scenario": "v3-base-of-namesake",
+        "why": "a later set without that slot counts as the owner of a base",
+        "edits": [("cocoon-operator/retention/base_sweeper.c", "return json_object_get(repositories, repository) != NULL;", "return repositories && repository;")],
+    },
 ]

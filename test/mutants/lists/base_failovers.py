@@ -4,6 +4,8 @@ from edits import OP, VK
 ORDER, GUESTS = "cocoon-operator/guest/saved_states.c", "cocoon-operator/guest/guests.c"
 READ, RESUME, PODS = OP + "memory/failover_states.c", OP + "memory/failover_resume.c", OP + "memory/lost_pods.c"
 BASES, CHECK = OP + "memory/saved_bases.c", OP + "memory/failover_check.c"
+# Part of the mutants that leave a guest unlisted, since the search for its base would make them harmless.
+NO_SEARCH = (OP + "memory/unlisted.c", "if (has_unlisted_guest(pass, &slot))", "if (has_unlisted_guest(pass, &slot) && !pod_name)")
 
 MUTANTS = [
     {
@@ -86,7 +88,7 @@ MUTANTS = [
         "name": "unseen-boot-is-not-listed",
         "scenario": "v3-unlisted-evicted",
         "why": "a guest that was evicted before any status listed it boots fresh when its host is lost",
-        "edits": [(OP + "memory/losses.c", ": needs_first_entry(pass, pod);", ": needs_first_entry(pass, pod) && false;")],
+        "edits": [(OP + "memory/losses.c", ": needs_first_entry(pass, pod);", ": needs_first_entry(pass, pod) && false;"), NO_SEARCH],
     },
     {
         "name": "unseen-boot-survives-a-deletion",
@@ -274,7 +276,7 @@ MUTANTS = [
         "name": "unlisted-base-is-ignored",
         "scenario": "v3-unlisted-gone",
         "why": "a guest that was lost before any status listed it boots fresh",
-        "edits": [(OP + "memory/unlisted.c", "if (has_unlisted_guest(pass, &slot))", "if (has_unlisted_guest(pass, &slot) && !pod_name)")],
+        "edits": [NO_SEARCH],
     },
     {
         "name": "unlisted-trusts-a-new-node",

@@ -98,7 +98,7 @@ MUTANTS = [
         "name": "pod-leaves-before-a-late-base",
         "scenario": "v3-late-base-forgotten",
         "why": "the memory of a deleted set stays in the registry",
-        "edits": [(VK + "ops/delete.c", "if (op->entry->has_left || !vk_base_", "if (op->entry || !vk_base_")],
+        "edits": [(VK + "ops/delete.c", "if (op->entry->has_left || !vk_base_", "if (op->entry || !vk_base_"), NO_SWEEP],
     },
     {
         "name": "late-base-of-a-lost-host-stays",

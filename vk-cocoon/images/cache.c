@@ -5,8 +5,9 @@
 #include "obs/log.h"
 #include "runtime/image_name.h"
 
-static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {
-    "places", "names", "recipes", "targets", "results", "origins", "rejects", "copies", "public", "disks", "owners"};
+static const char *const table_names[VK_IMAGE_TABLE_COUNT] = {"places",  "names",   "recipes", "targets",
+                                                              "results", "origins", "rejects", "copies",
+                                                              "public",  "disks",   "owners",  "loaded"};
 
 void vk_image_cache_init(struct vk_image_cache *cache, struct vk_journal journal) {
     json_t *stored cc_cleanup(cc_json_decref_p) = journal.load(journal.ctx);

@@ -21,6 +21,7 @@ enum vk_image_table {
     VK_IMAGE_PUBLIC,  /* its keys are the images whose last pull by the runtime had no login */
     VK_IMAGE_DISKS,   /* a prepared image -> the disk of it that a push last needed; "" = unknown */
     VK_IMAGE_OWNERS,  /* a namespace's name -> the UID that owns its folder (oci/image_owners.h) */
+    VK_IMAGE_LOADED,  /* its keys are a namespace and a mark (snapshots/loaded.h) */
     VK_IMAGE_TABLE_COUNT,
 };
 

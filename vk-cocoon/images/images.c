@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "aio/flights.h"
+#include "api/mounts.h"
 #include "base/alloc.h"
+#include "base/codec.h"
 #include "base/text.h"
 #include "images/access.h"
 #include "images/build.h"
@@ -14,6 +16,7 @@
 
 /* A push waits so long for a lost image, with its guest stopped. After that, one of its retries finds the result. */
 #define REPAIR_WAIT_MS 10000
+#define MARK_DIGITS 32
 
 struct vk_images {
     struct vk_images_options options;
@@ -260,6 +263,40 @@ CC_YIELDS static int prepare(struct job *job, const struct vk_image_source *sour
     return rc;
 }
 
+/* --- loaded images (snapshots/loaded.h) --------------------------------------------------------------------------- */
+
+static const char *mark_of(const char *prepared, const char *image, struct cc_arena *arena) {
+    const char *both = cc_arena_printf(arena, "%s %s", prepared, image);
+    char hash[CC_SHA256_HEX_BYTES];
+
+    cc_sha256_hex_of(both, strlen(both), hash);
+    return cc_arena_strndup(arena, hash, MARK_DIGITS);
+}
+
+static const char *key_of_mark(const char *namespace, const char *mark, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%s %.*s", namespace, MARK_DIGITS, mark);
+}
+
+static const char *loaded_mark(void *ctx, const char *namespace, const char *prepared, const char *image,
+                               struct cc_arena *arena) {
+    struct vk_images *images = ctx;
+    const char *mark = mark_of(cc_text_or(prepared, ""), cc_text_or(image, ""), arena);
+
+    return vk_image_cache_get(&images->cache, VK_IMAGE_LOADED, key_of_mark(namespace, mark, arena), arena) ? mark
+                                                                                                           : NULL;
+}
+
+CC_YIELDS static void note_loaded(void *ctx, const char *namespace, const char *marks) {
+    struct vk_images *images = ctx;
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+
+    for (size_t i = 0; i < 1 + CC_MOUNTS_MAX && strspn(marks, "0123456789abcdef") == MARK_DIGITS; i++) {
+        vk_image_cache_set(&images->cache, VK_IMAGE_LOADED, key_of_mark(namespace, marks, &arena), "loaded");
+        marks += MARK_DIGITS + strspn(marks + MARK_DIGITS, " ");
+    }
+    vk_image_cache_save(&images->cache);
+}
+
 /* --- names -------------------------------------------------------------------------------------------------------- */
 
 static const char *recipe_of(struct job *job) {
@@ -370,6 +407,10 @@ CC_YIELDS static int resolve_admitted(struct job *request, bool force, struct cc
                        run_resolve, request, err);
 
     *ret = vk_image_cache_get(&images->cache, VK_IMAGE_NAMES, key, arena);
+    bool has_gained_host = !cc_text_equal(request->access.name, request->image);
+
+    if (rc == 0 && has_gained_host && vk_prepared_parse(*ret, NULL))
+        note_loaded(images, request->namespace, mark_of(*ret, request->image, arena));
     return rc == 0 && !*ret ? cc_err_set(err, CC_UNAVAILABLE, "too many images are being resolved at once") : rc;
 }
 
@@ -428,33 +469,20 @@ CC_YIELDS static int prepare_same(struct job *job, const struct vk_image_access 
     return rc != 0 ? rc : check_durable(job->images, job->prepared, err);
 }
 
-/* A name without a host leads to Docker Hub once the snapshot registry has lost its loaded image. That name may be
- * private, so it is sent only if this host has had the prepared image from that very repository. origin may be NULL. */
-static bool may_reveal_loaded_name(struct job *job, const struct vk_image_access *access, const char *origin) {
-    struct cc_image_ref name, known;
-
-    if (!job->images->options.sources.own || cc_image_ref_parse(access->name, &job->arena, &name, NULL) != 0 ||
-        !name.relative)
-        return false;
-    return !origin || cc_image_ref_parse(origin, &job->arena, &known, NULL) != 0 ||
-           !cc_text_equal(known.host, name.host) || !cc_text_equal(known.repository, name.repository);
-}
-
 /* A guest keeps its image when its namespace loses the right to it. But a pod's word is no proof of that image, so only
  * an origin that this host has recorded is exempt. If that is gone, the name may lead to the same files again. */
 CC_YIELDS static int run_repair(void *arg, struct cc_err *err) {
     struct job *job = arg;
     struct vk_images *images = job->images;
-    const char *origin = cached(job, VK_IMAGE_ORIGINS, job->prepared);
-    struct vk_image_access access = {.name = origin, .is_given = true};
-    int rc = origin ? prepare_same(job, &access, err) : CC_NOT_FOUND;
+    struct vk_image_access access = {.name = cached(job, VK_IMAGE_ORIGINS, job->prepared), .is_given = true};
+    int rc = access.name ? prepare_same(job, &access, err) : CC_NOT_FOUND;
 
     if (rc == 0 || rc == CC_CANCELED || !*job->image)
         return rc;
     rc = vk_image_admit(&images->options.sources, &images->cache, job->namespace, job->image, false, &job->arena,
                         &access, err);
-    if (rc == 0 && may_reveal_loaded_name(job, &access, origin))
-        return cc_err_set(err, CC_NOT_FOUND, "Docker Hub is not asked for a name that may have been loaded");
+    if (rc == 0 && !access.is_own && loaded_mark(images, job->namespace, job->prepared, job->image, &job->arena))
+        return cc_err_set(err, CC_NOT_FOUND, "Docker Hub is not asked for the name of a loaded image");
     return rc != 0 ? rc : prepare_same(job, &access, err);
 }
 
@@ -663,6 +691,8 @@ struct vk_image_preparer vk_images_port(struct vk_images *images) {
                                       .fetch = fetch,
                                       .prepare_again = prepare_again,
                                       .confirm = confirm,
+                                      .loaded_mark = loaded_mark,
+                                      .note_loaded = note_loaded,
                                       .store_disk = store_disk,
                                       .is_split = is_split,
                                       .pull = pull,

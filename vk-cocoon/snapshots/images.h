@@ -48,6 +48,12 @@ struct vk_image_preparer {
      * image: the name that it may have been prepared from, or "". */
     CC_YIELDS int (*confirm)(void *ctx, const char *namespace, const char *prepared, const char *image,
                              struct cc_err *err);
+    /* If the namespace has had the prepared image from one that was loaded under that name: a word that stands for
+     * both and reveals neither, in the arena. Otherwise NULL. This and the next may be NULL (snapshots/loaded.h). */
+    CC_NO_YIELD const char *(*loaded_mark)(void *ctx, const char *namespace, const char *prepared, const char *image,
+                                           struct cc_arena *arena);
+    /* Takes over another host's marks for one guest, which have spaces between them. It stops at a malformed one. */
+    CC_YIELDS void (*note_loaded)(void *ctx, const char *namespace, const char *marks);
     /* 0 once the registry has this portable disk of the prepared image. name: of the disk (runtime/image_name.h). */
     CC_YIELDS int (*store_disk)(void *ctx, const char *name, const char *prepared, const struct vk_disk *disk,
                                 struct cc_err *err);

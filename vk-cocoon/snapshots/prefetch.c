@@ -17,6 +17,7 @@
 #include "oci/snapshot_internal.h"
 #include "oci/spool.h"
 #include "runtime/mounts.h"
+#include "snapshots/loaded.h"
 #include "snapshots/mounts.h"
 #include "snapshots/snapshots_internal.h"
 
@@ -135,6 +136,7 @@ CC_YIELDS static int download_image(struct vk_snapshots *snapshots, const char *
 
     if (rc != 0)
         return rc;
+    vk_snapshots_note_loaded(snapshots, namespace, &base->annotations);
     struct image_job *job = CC_NEW(struct image_job);
 
     job->snapshots = snapshots;

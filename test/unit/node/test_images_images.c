@@ -321,7 +321,7 @@ static void a_lost_image_is_repaired_or_reported(void) {
     ck_assert(confirm(&a, name) == 0 && is_durable(name));
     lose(name);
     for (int attempt = 0; attempt < 2; attempt++)
-        ck_assert_int_eq(confirm_from(&b, name, "docker.io/" REPOSITORY ":3.12"), CC_UNAVAILABLE);
+        ck_assert_int_eq(confirm(&b, name), CC_UNAVAILABLE);
     ck_assert_ptr_nonnull(strstr(err.msg, "restore it from a backup"));
     ck_assert_int_eq(b.merger.calls, 1);
     ck_assert_int_eq(fake_host_calls(a.host, "image import"), 1);
@@ -332,11 +332,18 @@ static int prepare_again(struct node *node, const char *name, const char *image)
     return vk_images_port(node->images).prepare_again(node->images, "ns", name, image, &err);
 }
 
-/* The second host has never seen the name. */
+static const char *mark_on(struct node *node, const char *namespace, const char *name, const char *image) {
+    return vk_images_port(node->images).loaded_mark(node->images, namespace, name, image, &arena);
+}
+
+/* The second host knows of the name only what the snapshot says. */
 static void a_lost_loaded_image_is_not_sought_at_docker_hub(void) {
     fake_image_push(own, "namespaces/ns/data", "1", CC_MERGE_PLAIN, "loaded");
     const char *name = boot(&a, "data:1", false);
 
+    vk_images_port(b.images).note_loaded(b.images, "ns", mark_on(&a, "ns", name, "data:1"));
+    restart(&b);
+    ck_assert(!mark_on(&b, "other", name, "data:1") && !mark_on(&b, "ns", name, IMAGE));
     cc_memory_registry_drop_tag(own, "namespaces/ns/data", "1");
     lose(name);
     for (int i = 0; i < 2; i++) {
@@ -351,17 +358,14 @@ static void a_lost_loaded_image_is_not_sought_at_docker_hub(void) {
     ck_assert(prepare_again(&b, name, "data:1") == 0 && is_durable(name));
 }
 
-/* The same bytes may have been loaded under a private name. */
-static void a_public_origin_vouches_only_for_its_own_name(void) {
+static void a_public_short_name_is_repaired_on_any_host(void) {
     const char *name = boot(&a, IMAGE, false);
 
+    ck_assert_ptr_null(mark_on(&a, "ns", name, IMAGE));
+    vk_images_port(b.images).note_loaded(b.images, "ns", "\xff no mark");
     lose(name);
-    take_down(source, CC_REGISTRY_GET_MANIFEST);
-    cc_memory_registry_forget_calls(source);
-    ck_assert_int_eq(prepare_again(&a, name, "secret:1"), CC_NOT_FOUND);
-    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 1);
-    ck_assert_int_eq(prepare_again(&a, name, IMAGE), CC_NOT_FOUND);
-    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 3);
+    b.merger.salt = a.merger.salt;
+    ck_assert_msg(prepare_again(&b, name, IMAGE) == 0 && is_durable(name), "%s", err.msg);
 }
 
 static void an_unchanged_image_is_inspected_once(void) {
@@ -954,7 +958,7 @@ static void (*const tests[])(void) = {
     a_resume_takes_only_the_recorded_bytes,
     a_lost_image_is_repaired_or_reported,
     a_lost_loaded_image_is_not_sought_at_docker_hub,
-    a_public_origin_vouches_only_for_its_own_name,
+    a_public_short_name_is_repaired_on_any_host,
     an_unchanged_image_is_inspected_once,
     a_merged_image_is_a_cloud_image_in_gzip,
     a_merged_image_in_zstd_is_imported_as_a_tar,

@@ -281,28 +281,63 @@ static void a_resume_prepares_missing_data_again(void) {
     ck_assert(cc_text_equal(mounted().items[0].prepared, name) && is_durable(name));
 }
 
-static void a_resume_prepares_a_missing_root_image_again(void) {
-    boot();
-    const char *root = cc_arena_strdup(&arena, fake_vm_find(bench->host, N)->record->image);
+/* As on a host that has never had the guest's images. */
+static void forget_images(void) {
+    json_decref(cc_take(journal));
+    restart_images();
+}
+
+static void lose_prepared_images(void) {
     struct cc_strlist tags = {0};
 
-    fake_host_set_vm_memory(bench->host, N, 7);
-    hibernate(true);
     cc_memory_registry_tags(bench->store, VK_PREPARED_REPOSITORY, &arena, &tags);
     for (size_t i = 0; i < tags.count; i++)
         cc_memory_registry_drop_tag(bench->store, VK_PREPARED_REPOSITORY, tags.items[i]);
     cc_memory_registry_collect(bench->store);
+}
+
+static void a_resume_prepares_a_missing_root_image_again(void) {
+    boot();
+    const char *root = cc_arena_strdup(&arena, fake_vm_find(bench->host, N)->record->image);
+
+    fake_host_set_vm_memory(bench->host, N, 7);
+    hibernate(true);
+    lose_prepared_images();
     remove_from_host(root);
-    json_decref(cc_take(journal)); /* as on a host that has never had the image */
-    restart_images();
-    cc_memory_registry_forget_calls(source);
+    forget_images();
     hibernate(false);
-    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 0);
-    expect_message("or load the same files as r/y:1 again");
-    fake_image_push(bench->store, "namespaces/ns/r/y", "1", CC_MERGE_PLAIN, "files");
-    provider_bench_drive(bench, 10 * (int64_t)SETTLE_MS);
     ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
     ck_assert(fake_host_has_image(bench->host, root));
+}
+
+/* The guest's last snapshot comes from a host that has only resumed it. */
+static void the_names_of_loaded_images_stay_private_on_later_hosts(void) {
+    fake_image_push(bench->store, "namespaces/ns/r/y", "1", CC_MERGE_PLAIN, "private files");
+    fake_image_push(bench->store, "namespaces/ns/r/data", "latest", CC_MERGE_PLAIN, "private data");
+    const char *data = boot(), *root = cc_arena_strdup(&arena, fake_vm_find(bench->host, N)->record->image);
+
+    fake_host_set_vm_memory(bench->host, N, 7);
+    hibernate(true);
+    provider_bench_drop_local(bench, N);
+    forget_images();
+    hibernate(false);
+    hibernate(true);
+    provider_bench_drop_local(bench, N);
+    cc_memory_registry_drop_tag(bench->store, "namespaces/ns/r/y", "1");
+    cc_memory_registry_drop_tag(bench->store, "namespaces/ns/r/data", "latest");
+    lose_prepared_images();
+    remove_from_host(root);
+    remove_from_host(data);
+    forget_images();
+    hibernate(false);
+    expect_message("or load the same files as r/y:1 again");
+    fake_image_push(bench->store, "namespaces/ns/r/y", "1", CC_MERGE_PLAIN, "private files");
+    provider_bench_drive(bench, 10 * (int64_t)SETTLE_MS);
+    expect_message("or load the same files as " DATA " again");
+    fake_image_push(bench->store, "namespaces/ns/r/data", "latest", CC_MERGE_PLAIN, "private data");
+    provider_bench_drive(bench, 20 * (int64_t)SETTLE_MS);
+    ck_assert_uint_eq(fake_host_vm_memory(bench->host, N), 7);
+    ck_assert_int_eq(cc_memory_registry_calls(source, CC_REGISTRY_GET_MANIFEST), 0);
 }
 
 static void a_resume_waits_for_missing_data(void) {
@@ -405,6 +440,7 @@ static void (*const tests[])(void) = {
     the_vm_stays_while_no_one_has_its_data,
     a_resume_prepares_missing_data_again,
     a_resume_prepares_a_missing_root_image_again,
+    the_names_of_loaded_images_stay_private_on_later_hosts,
     a_resume_waits_for_missing_data,
     an_older_runtime_resumes_no_guest_with_mounts,
     a_host_keeps_the_data_of_vms_and_snapshots,

@@ -14,6 +14,7 @@
 #include "provider/state/access.h"
 #include "provider/publish/pull_events.h"
 #include "runtime/resources.h"
+#include "snapshots/loaded.h"
 
 #define REMEMBERED_OWNERS_MAX 1024
 
@@ -77,6 +78,7 @@ static int read_manifest(struct vk_op *op, struct source *source, bool has_copy,
     cc_digest_of(bytes.body.data, bytes.body.len, source->digest);
     cc_strmap_copy(&annotations, &op->arena, &manifest->annotations);
     cc_snapshot_owner_parse(&annotations, &source->owner);
+    vk_snapshots_note_loaded(op->provider->options.snapshots, op->entry->namespace, &annotations);
     if (!vk_name_is_of_guest(&op->provider->options.grants, source->repository) &&
         !vk_name_holder(op->provider, source->repository))
         cc_snapshot_owner_drop_uids(&source->owner);

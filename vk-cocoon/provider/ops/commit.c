@@ -11,6 +11,7 @@
 #include "provider/publish/patch.h"
 #include "provider/state/pods.h"
 #include "provider/state/transition.h"
+#include "snapshots/loaded.h"
 
 /* The tracked pod has this process's own writes, which the watch may not have delivered yet. */
 static const struct cc_pod *tracked_pod(const struct vk_op *op) {
@@ -96,6 +97,8 @@ CC_YIELDS static int read_manifest(struct vk_op *op, const char *reference, stru
     rc = vk_tenant_of_pod(op->provider, pod, &owner, &op->arena, &user, err);
     ret->refusal = cc_snapshot_owner_refusal(&owner, &user, &op->arena);
     cc_pod_unref(pod);
+    if (rc == 0 && !ret->refusal)
+        vk_snapshots_note_loaded(op->provider->options.snapshots, op->entry->namespace, &annotations);
     return rc;
 }
 

@@ -7,6 +7,7 @@
 #include "runtime/image_name.h"
 #include "runtime/resumable.h"
 #include "snapshots/disks.h"
+#include "snapshots/loaded.h"
 #include "snapshots/mounts.h"
 
 CC_YIELDS static int confirm_images(struct vk_provider *provider, const struct vk_pushed_image *of,
@@ -33,6 +34,9 @@ CC_YIELDS static int confirm_images(struct vk_provider *provider, const struct v
     }
     cc_strmap_set(annotations, arena, CC_ANNOTATION_PREPARED_IMAGE,
                   cc_arena_printf(arena, VK_PREPARED_REPOSITORY ":%s", vk_prepared_tag(&image, arena)));
+    if (vk_snapshots_record_loaded(provider->options.snapshots, of->namespace, name, of->pod_image,
+                                   record ? record->mounts : NULL, annotations, arena, err) != 0)
+        return err->code;
     return !preparer ? 0 : preparer->confirm(preparer->ctx, of->namespace, name, of->source, err);
 }
 
@@ -53,9 +57,12 @@ int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed
 }
 
 int vk_push_confirm_image(struct vk_op *op, const char *snapshot, struct cc_strmap *annotations, struct cc_err *err) {
-    const struct vk_pushed_image image = {op->entry->namespace, snapshot, op->entry->vm ? op->entry->vm->image : "",
+    const struct vk_pushed_image image = {op->entry->namespace,
+                                          snapshot,
+                                          op->entry->vm ? op->entry->vm->image : "",
                                           cc_text_equal_fold(op->spec.mode, "run") ? op->spec.image : "",
-                                          op->entry->vm ? op->entry->vm->mounts : ""};
+                                          op->entry->vm ? op->entry->vm->mounts : "",
+                                          op->spec.image};
 
     return vk_pushed_image_confirm(op->provider, &image, annotations, &op->arena, err);
 }

@@ -15,6 +15,7 @@ struct vk_pushed_image {
     const char *name;   /* as the VM's record has it; "" = ask the snapshot */
     const char *source; /* the container image that it was prepared from; "" = unknown */
     const char *mounts; /* as the VM's record has them; unless that is NULL or "", the snapshot is asked for its own */
+    const char *pod_image; /* in whichever mode */
 };
 /* The same for a VM without a pod. */
 CC_YIELDS CC_MUST_USE int vk_pushed_image_confirm(struct vk_provider *provider, const struct vk_pushed_image *of,

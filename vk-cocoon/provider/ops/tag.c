@@ -24,6 +24,7 @@
 #include "provider/publish/patch.h"
 #include "provider/state/guest_facts.h"
 #include "provider/ops/commit.h"
+#include "snapshots/loaded.h"
 
 #define CLOCK_MARGIN_S 5 /* a pod is created right after its predecessor's push, by another clock, in whole seconds */
 
@@ -70,6 +71,8 @@ int vk_tag_look_up(struct vk_op *op, const char *tag, struct vk_tag *ret, struct
     cc_snapshot_owner_parse(&annotations, &owner);
     if (vk_tag_judge_owner(op, tag, &owner, ret, err) != 0)
         return err->code;
+    if (!ret->refusal)
+        vk_snapshots_note_loaded(op->provider->options.snapshots, op->entry->namespace, &annotations);
     ret->is_of_eviction = cc_text_equal(cc_strmap_get(&annotations, CC_ANNOTATION_EVICTED_POD), op->pod->base.meta.uid);
     ret->annotations = annotations;
     ret->position = cc_position_of_manifest(&annotations);

@@ -72,8 +72,9 @@ CC_YIELDS static int push(struct upload *upload, const struct vk_snapshot_record
                                           .fence = &fence,
                                           .annotations = &annotations,
                                           .namespace = of->namespace};
-    const struct vk_pushed_image image = {of->namespace, capture->name, record->image,
-                                          cc_text_equal_fold(of->mode, "run") ? of->image : "", record->mounts};
+    const struct vk_pushed_image image = {of->namespace,  capture->name,
+                                          record->image,  cc_text_equal_fold(of->mode, "run") ? of->image : "",
+                                          record->mounts, of->image};
 
     cc_strmap_copy(&annotations, &arena, &of->annotations);
     cc_snapshot_owner_parse(&of->annotations, &owner);

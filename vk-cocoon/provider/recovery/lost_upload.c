@@ -133,8 +133,8 @@ CC_YIELDS static int push(struct upload *upload, struct cc_err *err) {
                                           .base_image = lost->image,
                                           .annotations = &annotations,
                                           .namespace = lost->namespace};
-    const struct vk_pushed_image image = {lost->namespace, upload->snapshot, vm ? vm->image : "", "",
-                                          vm ? vm->mounts : ""};
+    const struct vk_pushed_image image = {lost->namespace,      upload->snapshot, vm ? vm->image : "", "",
+                                          vm ? vm->mounts : "", lost->image};
 
     cc_snapshot_owner_apply(&owner, &annotations, &upload->arena);
     cc_strmap_set(&annotations, &upload->arena, CC_ANNOTATION_KEPT_AS, upload->tag);

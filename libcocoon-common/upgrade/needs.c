@@ -123,7 +123,7 @@ static void add_stored_guests(const struct object *set, const json_t *listed) {
 
         if (cc_json_bool(guest, "hibernated"))
             add_hibernated(set, &names, record, pod_name);
-        else if (awaits_failover(guest))
+        else if (awaits_failover(guest) && !set->needs->may_be_same_registry)
             add(set->needs, (struct cc_upgrade_need){cc_reclaim_vm_name(&names, set->namespace, pod_name, set->arena),
                                                      "", .owner = set->owner});
     }
@@ -299,7 +299,7 @@ CC_YIELDS static int read_tag(struct search *search, struct cc_upgrade_need need
                                 !cc_strmap_has(&annotations, CC_ANNOTATION_PREPARED_IMAGE) &&
                                 !cc_strmap_has(&annotations, CC_ANNOTATION_PREPARED_DISK);
 
-    return has_unprepared_image ? add_cloud_image(search, need, err) : 0;
+    return has_unprepared_image && !search->needs->may_be_same_registry ? add_cloud_image(search, need, err) : 0;
 }
 
 CC_YIELDS static int search_one(void *ctx, size_t number, struct cc_err *err) {

@@ -22,6 +22,9 @@ struct cc_upgrade_needs {
     struct cc_upgrade_need *items;
     size_t count;
     json_t *seen; /* true by REPOSITORY:TAG */
+    /* Set by the caller if the registry may be the one in use. What may never have been stored then does not count: a
+     * cloud image, which may have been imported on its host, and the state of a guest that is failing over. */
+    bool may_be_same_registry;
 };
 void cc_upgrade_needs_done(struct cc_upgrade_needs *needs);
 

@@ -66,7 +66,7 @@ static void add_missing(json_t *findings, const char *url, const struct cc_strli
 
 int cc_upgrade_check_snapshots(const struct cc_kube *kube, const char *installed, const char *wanted, json_t *findings,
                                struct cc_err *err) {
-    struct cc_upgrade_needs needs cc_cleanup(cc_upgrade_needs_done) = {0};
+    struct cc_upgrade_needs needs cc_cleanup(cc_upgrade_needs_done) = {.may_be_same_registry = !*installed};
     struct cc_arena *arena = &needs.arena;
     const struct cc_registry_base from = base_of(installed, arena), to = base_of(wanted, arena);
     struct cc_strlist missing = {0};

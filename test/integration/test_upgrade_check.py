@@ -252,6 +252,19 @@ def installation_over_paused_guests(fleet):
         fleet.upgrade("registry.url=none")
 
 
+def failover_without_a_state(fleet):
+    """Only a registry that is known to be another one is refused for it."""
+    url = f"registry.open=true,registry.url={fleet.oci_registry}"
+    fleet.install(f"--set={url}")
+    with paused_set(fleet, "lost"):
+        fleet.api.merge(f"{SETS}/lost/status", {"status": {"guests": [{"podName": "lost-0", "hostLost": True}]}})
+        fleet.upgrade(url)
+        expect_in("the refusal", "of CocoonSet default/lost", fleet.upgrade(f"{url}/typo", "Moving to another registry"))
+        fleet.uninstall(*INSTALLED)
+        fleet.api.must("DELETE", "/api/v1/nodes")
+        fleet.upgrade(url)
+
+
 def a_tenants_image_hides_no_loss(fleet):
     """Each name is too long for a repository: one by itself, and one below registry.url."""
     fleet.install()
@@ -390,7 +403,7 @@ def main():
     chosen = choose([with_helm, old_agents, preparation_and_runtime, range_encryption_and_id, dropped_ranges_and_approvals,
                      dropped_environment_namespaces, installation_over_paused_guests, a_tenants_image_hides_no_loss,
                      a_second_copy_after_the_move, stored_snapshots, enforcement, emulation, registry_access, exempt_namespaces,
-                     rollback_without_a_record, tenants_and_rights])
+                     failover_without_a_state, rollback_without_a_record, tenants_and_rights])
     enter_namespace()
     os.environ["KUBE_APISERVER_FLAGS"] = "--allow-privileged=true"
     os.environ["KUBE_CONTROLLER_FLAGS"] = "--controllers=*,-node-lifecycle-controller"  # no kubelet keeps the Nodes Ready

@@ -52,6 +52,7 @@ static const struct row {
     const char *missing;     /* joined by '|' */
     const char *annotations; /* of each of its manifests */
     const char *config;      /* likewise; NULL = it is empty */
+    bool is_reinstalled;
 } rows[] = {
     {SET("", RUN, RUNNING), "", .missing = ""},
     {SET("", RUN, PAUSED), VM ":base", .missing = VM ":hibernate of CocoonSet ns/a"},
@@ -62,10 +63,15 @@ static const struct row {
     {SET(RECORD, RUN, PAUSED), VM ":hibernate", "", .annotations = EPOCH("2.2")},
     {SET("", RUN, PAUSED), VM ":hibernate images:i", "images:d of a snapshot", .annotations = IMAGES},
     {SET("", RUN, PAUSED), VM ":hibernate images:i images:d", "", .annotations = IMAGES},
-    {SET("", RUN, PAUSED), VM ":hibernate", "ubuntu:24 of a snapshot", BASE_IMAGE, CONFIG("cloudimg", "ubuntu:24")},
-    {SET("", RUN, PAUSED), VM ":hibernate ubuntu:24", "", BASE_IMAGE, CONFIG("cloudimg", "ubuntu:24")},
-    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, CONFIG("cloudimg", "https://a.example/u.img")},
-    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, CONFIG("oci", "ubuntu:24")},
+    {SET("", RUN, PAUSED), VM ":hibernate", "ubuntu:24 of a snapshot", BASE_IMAGE,
+     .config = CONFIG("cloudimg", "ubuntu:24")},
+    {SET("", RUN, PAUSED), VM ":hibernate ubuntu:24", "", BASE_IMAGE, .config = CONFIG("cloudimg", "ubuntu:24")},
+    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, .config = CONFIG("cloudimg", "ubuntu:24"),
+     .is_reinstalled = true},
+    {SET("", RUN, PAUSED), "", .missing = VM ":hibernate of CocoonSet ns/a", .is_reinstalled = true},
+    {SET("", RUN, FAILS_OVER("")), "", .missing = "", .is_reinstalled = true},
+    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, .config = CONFIG("cloudimg", "https://a.example/u.img")},
+    {SET("", RUN, PAUSED), VM ":hibernate", "", BASE_IMAGE, .config = CONFIG("oci", "ubuntu:24")},
     {SET("", RUN, PAUSED), VM ":hibernate", "", .annotations = BASE_IMAGE},
     {SET(RECORD, RUN, ""), "", .missing = VM ":hibernate of CocoonSet ns/a"},
     {SET(RECORD, RUN, ""), VM ":hibernate", "", .annotations = EPOCH("2.2")},
@@ -155,6 +161,7 @@ static void check_row(void *arg) {
     char *rest = with_vm_name(row->tags, arena);
     struct cc_strlist missing;
 
+    scene.needs.may_be_same_registry = row->is_reinstalled;
     fake_kube_put_text(scene.kube, row->object);
     for (const char *reference; (reference = strsep(&rest, " ")) && *reference;) {
         cc_ref_split(reference, arena, &repository, &tag);

@@ -1,6 +1,7 @@
 """The data of a release's `make up` open with today's. The later STOPS first take over from it."""
 import contextlib
 import json
+import re
 import subprocess
 import sys
 import tempfile
@@ -232,21 +233,15 @@ def _mount_kept(m):
 
 @contextlib.contextmanager
 def _steps_kept(m):
-    """The first step is slow enough to be kept, and would write another value if it ran again."""
-    def build(last_step):
-        (context / "Dockerfile").write_text(
-            f"FROM {_pool_image(m)}\nRUN sleep 90; cat /proc/sys/kernel/random/uuid > /first\nRUN {last_step}\n")
-        return m.shell("python3 -", stdin=f"""from cocoon_sandbox import build, create
-with create(snapshot=build("{context}", memory="512Mi"), timeout={PATIENCE}) as box:
-    output = box.shell("echo $(cat /first /last)", check=True).text
-print(output.strip())""").splitlines()[-1].split()
-
+    """The first step is slow enough to be kept. Today's builds have other keys, so the step is opened by its name."""
     (context := m.folder / "steps").mkdir()
-    first, _ = build("echo old > /last")
-    expect("the release has kept a step", "/step-" in m.shell("kubectl get cocoonsnapshots -l build.cocoonstack.io/step -o name"), True)
+    (context / "Dockerfile").write_text(f"FROM {_pool_image(m)}\nRUN sleep 15; echo kept > /first\nRUN true\n")
+    m.shell("python3 -", stdin=f'from cocoon_sandbox import build\nbuild("{context}", memory="512Mi")')
+    step = re.search(r"/(step-\S+)", m.shell("kubectl get cocoonsnapshots -l build.cocoonstack.io/step -o name"))[1]
     yield
-    expect("the files after an edit of the last step", build("echo new > /last"), [first, "new"])
-    m.shell("kubectl delete cocoonsnapshots -l build.cocoonstack.io/step")
+    m.shell(f"kubectl cocoon fork {step} of-step --wait")
+    expect("the kept step's file", m.shell("kubectl exec of-step-0 -- cat /first"), "kept")
+    m.shell("kubectl delete cocoonset/of-step; kubectl delete cocoonsnapshots -l build.cocoonstack.io/step")
 
 
 def from_0_8(m):

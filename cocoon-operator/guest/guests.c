@@ -85,16 +85,19 @@ static void sort(struct op_guests *guests) {
 
 struct cc_guest_status *op_guests_find(const struct op_guests *guests, const char *pod_name) {
     struct cc_guest_status key = {.pod_name = pod_name};
-    return bsearch(&key, guests->items, guests->count, sizeof key, compare_names);
+    return guests->count > 0 ? bsearch(&key, guests->items, guests->count, sizeof key, compare_names) : NULL;
 }
 
 void op_guests_put_hibernated(struct op_guests *guests, const char *pod_name, const struct cc_pod *pod,
                               struct cc_arena *arena) {
     struct cc_guest_status *guest = op_guests_find(guests, pod_name);
     if (!guest && guests->count >= guests->capacity) {
+        const struct cc_guest_status *earlier = guests->items;
+
         guests->capacity = 2 * guests->count + 1;
-        guests->items = memcpy(CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->capacity), guests->items,
-                               guests->count * sizeof *guest);
+        guests->items = CC_ARENA_ARRAY(arena, struct cc_guest_status, guests->capacity);
+        for (size_t i = 0; i < guests->count; i++)
+            guests->items[i] = earlier[i];
     }
     if (!guest) {
         for (guest = &guests->items[guests->count++]; guest > guests->items && strcmp(guest[-1].pod_name, pod_name) > 0;

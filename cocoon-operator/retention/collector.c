@@ -19,9 +19,11 @@ struct collection {
     struct cc_mono sets_listed;
 };
 
-static bool is_due(const struct collection *collection, const struct op_retention_record *record) {
+/* A record of 0.8.0 names no readers. */
+static bool is_due(const struct collection *collection, const json_t *item, const struct op_retention_record *record) {
+    const char *readers = cc_text_or(cc_json_text(cc_json_member(item, "data"), "readers"), "*");
     int64_t seconds = collection->collector->policy.seconds;
-    struct cc_kept kept = {.expiry = record->expires, .is_needed = op_uses_need(collection->uses, record)};
+    struct cc_kept kept = {.expiry = record->expires, .is_needed = op_uses_need(collection->uses, record, readers)};
 
     if (cc_wall_is_set(record->deleted) && seconds > 0)
         kept.expiry.ns = record->deleted.ns + (seconds * CC_NS_PER_S);
@@ -34,7 +36,7 @@ static int add_if_due(void *ctx, const json_t *item, struct cc_err *err CC_UNUSE
 
     if (!op_retention_record_read(item, &record))
         cc_log_warn("malformed record of a tag ignored", CC_KV("configmap", record.name));
-    else if (is_due(collection, &record) && json_array_size(collection->due) < OP_COLLECT_TAGS_MAX)
+    else if (is_due(collection, item, &record) && json_array_size(collection->due) < OP_COLLECT_TAGS_MAX)
         cc_json_append_new(collection->due, json_deep_copy(item));
     return 0;
 }
@@ -103,7 +105,7 @@ CC_YIELDS static int expire_if_unused(struct collection *collection, const json_
     struct op_retention_record record;
     int rc = cc_mono_diff_ms(cc_now_mono(), collection->sets_listed) > SETS_FRESH_MS ? list_sets(collection, err) : 0;
 
-    if (rc != 0 || !op_retention_record_read(item, &record) || !is_due(collection, &record))
+    if (rc != 0 || !op_retention_record_read(item, &record) || !is_due(collection, item, &record))
         return rc;
     rc = expire(collection->collector, &record, err);
     if (rc == 0 || rc == CC_CANCELED)

@@ -8,7 +8,7 @@
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
 #include "pods/failures.h"
-#include "store/copies.h"
+#include "retention/uses.h"
 
 const struct cc_kube_resource op_retention_record_resource = {
     .api_version = "v1", .kind = "ConfigMap", .plural = "configmaps", .namespaced = true};
@@ -44,8 +44,8 @@ int op_retention_record(const struct op_retention_policy *policy, const struct c
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
 
     const char *name = cc_arena_printf(&arena, "%s-%.32s", tag, stored.digest + strlen("sha256:"));
-    json_t *data = json_pack("{s:s,s:s,s:s,s:s,s:s}", "set", set, "vmName", vm_name, "tag", tag, "digest",
-                             stored.digest, ttl_s ? "expires" : "deleted",
+    json_t *data = json_pack("{s:s,s:s,s:s,s:s,s:s,s:s}", "set", set, "vmName", vm_name, "tag", tag, "digest",
+                             stored.digest, "readers", op_readers_of(&stored, &arena), ttl_s ? "expires" : "deleted",
                              cc_rfc3339_micros((struct cc_wall){cc_now_wall().ns + (ttl_s * CC_NS_PER_S)}, time));
     json_t *object cc_cleanup(cc_json_decref_p) = json_pack(
         "{s:s,s:s,s:{s:s,s:{s:s}},s:o}", "apiVersion", "v1", "kind", "ConfigMap", "metadata", "name", name, "labels",

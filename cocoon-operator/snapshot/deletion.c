@@ -55,7 +55,7 @@ CC_YIELDS static int drop_source(struct op_snapshot_reconcile *reconcile, const 
     int rc =
         *member->pod_uid && *member->source_digest ? op_stored_read(registry, member->vm_name, tag, &stored, err) : 0;
     if (rc != 0 || !stored.manifest || !cc_text_equal(stored.digest, member->source_digest) ||
-        op_is_image_of_a_set(reconcile->options->sets, member->vm_name, tag, stored.digest))
+        op_is_image_of_a_set(reconcile->options->sets, member->vm_name, tag, &stored))
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
     return op_collect_template(registry, member->vm_name, tag, &(bool){0}, NULL, err);
 }

@@ -7,7 +7,7 @@ import sys
 
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from advice import COMMAND
-from cases import IMAGE, PATIENCE, SET, TOOLBOX_IMAGE, Suite, cocoonset, expect, expect_in, run_suites
+from cases import IMAGE, PATIENCE, SET, TOOLBOX_IMAGE, Case, Suite, cocoonset, expect, expect_in, run_suites
 from cluster import enter_namespace, wait
 from host import write_conflists
 from tenants import SYSTEM, TenantCluster, User, render
@@ -135,6 +135,30 @@ def operators_tag_goes_with_the_sandbox(case):
     for words in (["--dry-run"], []):
         expect_in("the result", f"these snapshots go with it: {case.vm_name()}:{tag}", plugin(user, "delete", "demo", *words))
     wait("the deletion leaves no tag", PATIENCE, lambda: not tags(case), 0.3)
+
+
+def discarded_tag(case, pod="demo-0"):
+    """Waits until the set names one of that pod."""
+    def reported():
+        annotations = case.cocoonset()["metadata"]["annotations"]
+        return [tag for tag in tags(case, pod) if f"kept-tag.cocoonstack.io/{tag}" in annotations]
+    [tag] = wait("the set names the tag", PATIENCE, reported, 0.2)
+    return f"{case.vm_name(pod)}:{tag}"
+
+
+def stranger_keeps_no_tag(case):
+    case.add_node()
+    fill_quota(case)
+    case.start(cocoonset(snapshotPolicy="until-deleted"))
+    case.watch.ignore(case.vm_name())
+    user = User(case.cluster, case.namespace)
+    user.kubectl("delete", "pod", "demo-0")
+    image = discarded_tag(case)
+    with Case(case.cluster, "stranger") as stranger:
+        User(case.cluster, stranger.namespace).api.must("POST", stranger.sets, cocoonset(suspend=True, agent={"mode": "clone", "image": image}))
+        wait("the operator has seen that set", PATIENCE, lambda: stranger.cocoonset().get("status"), 0.2)
+        expect_in("the result", f"these snapshots go with it: {image}", plugin(user, "delete", "demo"))
+        expect("the tag after the deletion", image.split(":")[1] in tags(case), False)
 
 
 def run(user, words, *flags):
@@ -292,5 +316,6 @@ if __name__ == "__main__":
                                fork_has_the_applied_size, fork_of_a_removed_toolbox, operators_tag_goes_with_the_sandbox,
                                advice_keeps_the_undo, undone_edit_names_both_guests, delete_promises_only_its_own_save,
                                delete_promises_no_earlier_guest, starting_over_leaves_an_undo,
+                               stranger_keeps_no_tag,
                                main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing],
                               [refused_snapshots_leave_tags_that_expire], cluster_class=TenantCluster)))

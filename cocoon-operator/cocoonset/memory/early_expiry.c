@@ -122,9 +122,9 @@ CC_YIELDS static int expire_tag(struct op_pass *pass, struct op_collection *of, 
 
     if (rc != 0 || !stored.manifest)
         return cc_snapshot_is_unusable(rc, err) ? 0 : rc;
-    const struct cc_kept kept = {
-        op_discarded_owner(&stored, tag), CC_KIND_DISCARDED,
-        .is_needed = op_is_image_of_a_set(pass->controller->options.sets, of->vm_name, tag, stored.digest)};
+    const struct cc_kept kept = {op_discarded_owner(&stored, tag), CC_KIND_DISCARDED,
+                                 .is_needed =
+                                     op_is_image_of_a_set(pass->controller->options.sets, of->vm_name, tag, &stored)};
 
     return cc_kept_may_go(&kept, deletion) ? op_collect_own_tag(of, tag, err) : 0;
 }

@@ -6,7 +6,7 @@ MUTANTS = [
         "name": "late-snapshot-takes-an-image",
         "scenario": "brief-undo-late-snapshot",
         "why": "a CocoonSnapshot's expiry deletes the tag that a set starts from",
-        "edits": [("cocoon-operator/retention/uses.c", "add_repository(uses, set->agent.image);", "")],
+        "edits": [("cocoon-operator/retention/uses.c", "add_repository(uses, set->base.meta.namespace, set->agent.image);", "")],
     },
     {
         "name": "tag-of-an-unlisted-guest-stays",

@@ -15,15 +15,16 @@
 
 static const struct op_retention_policy policy = {RETENTION_S, "system", "here", NULL};
 
-/* cluster: its owner, "" for none. */
+/* cluster: its owner, "" for none. It is shared with namespace b. */
 static void put_owned(struct op_test *t, const char *tag, const char *cluster) {
     struct cc_manifest *manifest cc_cleanup(cc_manifest_free_p) = NULL;
     char digest[CC_DIGEST_BYTES];
 
     op_put_tag(t, VM_M, tag, IMG);
     ck_assert_int_eq(cc_snapshot_read_manifest(&t->registry, VM_M, tag, &manifest, digest, &t->err), 0);
-    cc_snapshot_owner_apply(&(struct cc_snapshot_owner){.cluster = cluster, .namespace = "ns", .set = "demo"},
-                            &manifest->annotations, &manifest->arena);
+    cc_snapshot_owner_apply(
+        &(struct cc_snapshot_owner){.cluster = cluster, .namespace = "ns", .set = "demo", .shared_with = "b"},
+        &manifest->annotations, &manifest->arena);
     ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, tag, digest, &t->err), 0);
 }
 
@@ -122,6 +123,24 @@ static void stays_while_it_is_needed(void *arg CC_UNUSED) {
     cc_memory_registry_drop_tag(t.store, VM_M, "hibernate");
     collect(&t, false, 0);
     op_test_end(&t);
+}
+
+/* The record of 0.8.0 does not say who may clone the snapshot. */
+static void a_stranger_keeps_nothing(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    for (int is_of_0_8 = 0; is_of_0_8 < 2; is_of_0_8++) {
+        begin_deletion(&t, "here");
+        end_deletion(&t, RETENTION_S);
+        char *name cc_cleanup(cc_free_p) =
+            cc_xasprintf("latest-%.32s", cc_memory_registry_tag(t.store, VM_M, "latest") + strlen("sha256:"));
+
+        ck_assert(!is_of_0_8 || fake_kube_touch(t.api, "configmaps", "system", name, "{'data':{'readers':null}}"));
+        fake_kube_put_text(t.api, OWN_KIND("CocoonSet") "'spec':{'agent':{'image':'" VM_M "'}},"
+                                                        "'metadata':{'name':'demo','namespace':'stranger'}}");
+        collect(&t, is_of_0_8, is_of_0_8 ? 1 : 0);
+        op_test_end(&t);
+    }
 }
 
 static void only_the_recorded_save_expires(void *arg CC_UNUSED) {
@@ -302,6 +321,7 @@ static const cc_fiber_fn cases[] = {an_undo_expires_beside_its_set,
                                     kept_tags_expire_too,
                                     expires_on_time,
                                     stays_while_it_is_needed,
+                                    a_stranger_keeps_nothing,
                                     only_the_recorded_save_expires,
                                     every_step_can_fail,
                                     a_base_that_is_written_meanwhile_goes_too};

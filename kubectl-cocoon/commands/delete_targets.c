@@ -12,6 +12,7 @@
 #include "commands/sandbox_list.h"
 #include "meta/kept.h"
 #include "meta/vm_spec.h"
+#include "oci/reference.h"
 
 void kc_targets_done(struct kc_targets *targets) {
     free(targets->items);
@@ -41,7 +42,7 @@ static struct kc_target target_of(struct kc_app *app, const struct cc_kube_resou
                               .uid = cc_arena_strdup(&app->arena, meta->uid)};
 }
 
-/* A set that was made from a backup also has the reports of the earlier one. */
+/* A set that was made from a backup also has the reports of the earlier one. Users can write them too. */
 static void add_kept_tags(struct kc_app *app, const struct cc_cocoonset *set, struct cc_strlist *tags) {
     const char *own = cc_arena_printf(&app->arena, "%s/", set->base.meta.uid);
 
@@ -49,6 +50,7 @@ static void add_kept_tags(struct kc_app *app, const struct cc_cocoonset *set, st
         const struct cc_pair *report = &set->base.meta.annotations.items[i];
 
         if (cc_text_starts_with(report->key, CC_KEY_KEPT_TAG_PREFIX) && cc_text_starts_with(report->value, own) &&
+            cc_repository_is_valid(report->value + strlen(own)) &&
             !cc_should_keep_latest(set, report->value + strlen(own)))
             cc_strlist_add(tags, &app->arena,
                            cc_arena_printf(&app->arena, "%s:%s", report->value + strlen(own),

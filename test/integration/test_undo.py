@@ -146,6 +146,25 @@ def discarded_tag(case, pod="demo-0"):
     return f"{case.vm_name(pod)}:{tag}"
 
 
+def named_tag_of_a_former_slot_goes(case):
+    """A user can forge such an annotation as `kubectl apply` would, and the plugin does not print it."""
+    case.add_node()
+    fill_quota(case)
+    case.start(cocoonset(replicas=1, snapshotPolicy="until-deleted"))
+    case.watch.ignore(case.vm_name("demo-1"))
+    case.edit(agent={"replicas": 0})
+    image, user = discarded_tag(case, "demo-1"), User(case.cluster, case.namespace)
+    wait("the status has forgotten the slot", PATIENCE, lambda: case.vm_name("demo-1") not in str(case.cocoonset()["status"]) and len(case.cocoonset()["status"]["guests"]) == 1, 0.2)
+    key, value = "kept-tag.cocoonstack.io/discarded-0123456789", case.cocoonset()["metadata"]["uid"] + "/\x1b[2K"
+    for applied, status in ({}, 403), ({"kubectl.kubernetes.io/last-applied-configuration": f'{{"{key}":""}}'}, 200):
+        patch = {"metadata": {"annotations": {key: value, **applied}}}
+        expect("a user's write", user.api.call("PATCH", f"{case.sets}/demo", patch, "application/merge-patch+json")[0], status)
+    predicted = plugin(user, "delete", "demo", "--dry-run")
+    plugin(user, "delete", "demo")
+    expect("the dry run, and the tag after the deletion", (predicted.partition("go with it: ")[2].strip(), image.split(":")[1] in tags(case, "demo-1")),
+           (f"{image} (server dry run)", False))
+
+
 def stranger_keeps_no_tag(case):
     case.add_node()
     fill_quota(case)
@@ -316,6 +335,6 @@ if __name__ == "__main__":
                                fork_has_the_applied_size, fork_of_a_removed_toolbox, operators_tag_goes_with_the_sandbox,
                                advice_keeps_the_undo, undone_edit_names_both_guests, delete_promises_only_its_own_save,
                                delete_promises_no_earlier_guest, starting_over_leaves_an_undo,
-                               stranger_keeps_no_tag,
+                               named_tag_of_a_former_slot_goes, stranger_keeps_no_tag,
                                main_only_keeps_no_sub_agent, deleted_namespace_uploads_nothing],
                               [refused_snapshots_leave_tags_that_expire], cluster_class=TenantCluster)))

@@ -358,17 +358,21 @@ START_TEST(delete__names_the_snapshots_that_go) {
 }
 END_TEST
 
-/* The first tag is that of the set from whose backup this one was made. */
+/* The first tag is that of the set from whose backup this one was made. A user has written the last one. */
 START_TEST(delete__names_the_tags_that_go) {
-    ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "dev",
-                              "{'metadata':{'annotations':{'kept-tag.cocoonstack.io/discarded-0':'uid-other/vm',"
-                              "'kept-tag.cocoonstack.io/discarded-1':'uid-dev/vm'}}}"));
+    ck_assert(
+        fake_kube_touch(the.kube, "cocoonsets", "prod", "dev",
+                        "{'metadata':{'annotations':{'kept-tag.cocoonstack.io/discarded-0000000000':'uid-other/vm',"
+                        "'kept-tag.cocoonstack.io/discarded-1111111111':'uid-dev/vm',"
+                        "'kept-tag.cocoonstack.io/discarded-2222222222':'uid-dev/\\u001b[2K'}}}"));
     ck_assert_int_eq(run("delete dev --dry-run"), 0);
     ck_assert_str_eq(the.out, KC_SET_TYPE "/dev deleted (server dry run)\n");
     ck_assert(fake_kube_touch(the.kube, "cocoonsets", "prod", "dev", "{'spec':{'snapshotPolicy':'until-deleted'}}"));
     for (int is_real = 0; is_real < 2; is_real++) {
         ck_assert_int_eq(run(is_real ? "delete dev" : "delete dev --dry-run"), 0);
-        ck_assert_msg(cc_text_contains(the.out, "; these snapshots go with it: vm:discarded-1"), "%s", the.out);
+        ck_assert_msg(cc_text_contains(the.out, "; these snapshots go with it: vm:discarded-1111111111") &&
+                          !cc_text_contains(the.out, "discarded-2"),
+                      "%s", the.out);
     }
 }
 END_TEST

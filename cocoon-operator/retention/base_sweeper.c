@@ -21,7 +21,6 @@
 #include "meta/vm_name.h"
 #include "meta/vm_spec.h"
 #include "obs/log.h"
-#include "oci/late_write.h"
 #include "oci/pages.h"
 #include "oci/reference.h"
 #include "retention/tag_reports.h"

@@ -8,7 +8,6 @@
 #include "guest/saved_states.h"
 #include "meta/discarded.h"
 #include "meta/pending_save.h"
-#include "meta/pod_origin.h"
 #include "meta/vm_spec.h"
 #include "oci/encryption.h"
 #include "oci/kept_tags.h"

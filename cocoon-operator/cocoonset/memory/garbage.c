@@ -7,10 +7,8 @@
 #include "cocoonset/pass/snapshots.h"
 #include "kube/work_queue.h"
 #include "meta/keys.h"
-#include "meta/state_loss.h"
 #include "pods/live.h"
 #include "pods/pending_copies.h"
-#include "store/pins.h"
 
 struct op_collection op_garbage_of(struct op_pass *pass, const char *vm_name) {
     return (struct op_collection){.registry = op_pass_registry(pass),

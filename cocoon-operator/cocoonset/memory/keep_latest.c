@@ -6,7 +6,6 @@
 #include "cocoonset/memory/failover_check.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/keep.h"
-#include "cocoonset/pass/set_writes.h"
 #include "cocoonset/pass/snapshots.h"
 #include "meta/deferred_check.h"
 #include "meta/keys.h"

@@ -327,7 +327,8 @@ def authors_cannot_read_the_key(case):
                             (f"one-{secret}", {"env": [{"name": "KEY", "valueFrom": {"secretKeyRef": reference}}]})):
             create(name, agent=agent)
             case.await_condition(f"{case.namespace}/{secret}", "cocoonstack.io/egress-", name=name)
-            case.await_running(name)
+            wait(f"the guest of {name} runs", PATIENCE,  # without its variables, its pod is not Ready
+                 lambda name=name: "yes" in host.cocoon("vm", "exec", case.vm_name(f"{name}-0"), "--", "echo", "yes", check=False))
             expect(f"{name} has the value", value in variables(host, case, name), False)
         expect("an object has the value", value in case.kubectl("get", "cocoonsets,pods,events", "-o", "json"), False)
 

@@ -28,6 +28,7 @@
 #include "store/copies.h"
 
 #define ATTEMPTS_MAX 5
+#define FAILURES_IN_A_ROW_MAX 10 /* that may pass; the rest of the batch then waits for the next */
 #define RECORD_BYTES_MAX ((size_t)1024 * 1024)
 #define KEY_SWEEP "cocoonset.cocoonstack.io/pending-sweep" /* the label of the records */
 
@@ -98,9 +99,11 @@ int op_base_sweep_record(const struct op_retention_policy *policy, const struct 
     return 0;
 }
 
+/* A standby notes none, because the leader deletes them, and it lists the rest when it takes over. */
 static void add_record(struct op_base_sweeper *sweeper, const char *name, json_t *repositories) {
     add_all(sweeper, repositories);
-    if (!cc_text_is_empty(sweeper->retention.namespace) && json_object_size(sweeper->records) < OP_BASE_SWEEPS_MAX)
+    if (sweeper->records && !cc_text_is_empty(sweeper->retention.namespace) &&
+        json_object_size(sweeper->records) < OP_BASE_SWEEPS_MAX)
         cc_json_set_new(sweeper->records, name, json_incref(repositories));
 }
 
@@ -141,25 +144,25 @@ CC_YIELDS static bool load_records(struct op_base_sweeper *sweeper) {
     return rc == 0 || op_is_refusal(rc, &failure);
 }
 
-static bool is_any_pending(const struct op_base_sweeper *sweeper, json_t *repositories) {
+static bool is_any_in(const json_t *unswept, json_t *repositories) {
     const char *repository;
     json_t *unused;
 
     json_object_foreach (repositories, repository, unused)
-        if (json_object_get(sweeper->pending, repository))
+        if (json_object_get(unswept, repository))
             return true;
     return false;
 }
 
-/* A record stays while one of its repositories is to be swept again. */
-CC_YIELDS static void end_records(struct op_base_sweeper *sweeper, json_t *records) {
+/* A record stays only for a repository that its own batch has left, or a name that is reused would pile them up. */
+CC_YIELDS static void end_records(struct op_base_sweeper *sweeper, json_t *records, const json_t *unswept) {
     const char *name;
     json_t *repositories;
 
     json_object_foreach (records, name, repositories) {
         const struct cc_kube_ref ref = {&op_retention_record_resource, sweeper->retention.namespace, name, NULL};
         struct cc_err failure = {0};
-        int rc = cc_fiber_is_canceled() || is_any_pending(sweeper, repositories)
+        int rc = cc_fiber_is_canceled() || is_any_in(unswept, repositories)
                      ? CC_UNAVAILABLE
                      : cc_kube_delete(sweeper->kube, &ref, &(struct cc_kube_delete_options){NULL, -1, NULL}, &failure);
 
@@ -197,7 +200,6 @@ void op_base_sweeper_watch(struct op_base_sweeper *sweeper) {
     if (!sweeper->registry || cc_text_is_empty(sweeper->cluster_id))
         return;
     sweeper->pending = json_object();
-    sweeper->records = json_object();
     cc_cache_add_handler(sweeper->sets, on_set, sweeper);
     cc_cache_add_handler(sweeper->snapshots, on_snapshot, sweeper);
     cc_cache_add_handler(sweeper->pods, on_pod, sweeper);
@@ -286,6 +288,33 @@ CC_YIELDS static int sweep(const struct op_base_sweeper *sweeper, const char *re
     return rc == CC_NOT_FOUND ? 0 : rc;
 }
 
+/* Leaves in the batch what is to be tried again. What has failed goes last, so that it holds up nothing. */
+CC_YIELDS static void sweep_all(const struct op_base_sweeper *sweeper, json_t *batch) {
+    json_t *failed cc_cleanup(cc_json_decref_p) = json_object(), *attempts;
+    const char *repository;
+    int in_a_row = 0;
+    void *next;
+
+    json_object_foreach_safe (batch, next, repository, attempts) {
+        struct cc_err failure = {0};
+        int rc = sweep(sweeper, repository, &failure);
+        int64_t counted = json_integer_value(attempts) + !cc_code_is_transient(failure.code);
+
+        if (cc_fiber_is_canceled())
+            return;
+        in_a_row = cc_code_is_transient(rc) ? in_a_row + 1 : 0;
+        if (rc != 0 && counted < ATTEMPTS_MAX)
+            cc_json_set_int(failed, repository, counted);
+        if (rc != 0 && (counted >= ATTEMPTS_MAX || in_a_row == FAILURES_IN_A_ROW_MAX))
+            cc_log_warn("cannot check for leftover bases", CC_KV("vm", repository), CC_KV("error", failure.msg));
+        json_object_del(batch, repository);
+        if (in_a_row == FAILURES_IN_A_ROW_MAX)
+            break;
+    }
+    json_object_foreach (failed, repository, attempts)
+        cc_json_set_int(batch, repository, json_integer_value(attempts));
+}
+
 /* What is added from now on waits for the next batch, so that each repository gets the whole delay. */
 CC_YIELDS static int sweep_batch(struct op_base_sweeper *sweeper, struct cc_err *err) {
     json_t *batch cc_cleanup(cc_json_decref_p) = sweeper->pending;
@@ -296,18 +325,14 @@ CC_YIELDS static int sweep_batch(struct op_base_sweeper *sweeper, struct cc_err 
     sweeper->pending = json_object();
     sweeper->records = json_object();
     int rc = cc_sleep_ms(CC_REGISTRY_CALL_MS + sweeper->late_write_ms, err);
-    json_object_foreach (batch, repository, attempts) {
-        struct cc_err failure = {0};
-        if (cc_fiber_is_canceled() || sweep(sweeper, repository, &failure) == 0)
-            continue;
-        int64_t counted = json_integer_value(attempts) + !cc_code_is_transient(failure.code);
-        if (counted < ATTEMPTS_MAX)
-            add(sweeper, repository, counted);
-        else
-            cc_log_warn("cannot check for leftover bases", CC_KV("vm", repository), CC_KV("error", failure.msg));
-    }
-    end_records(sweeper, records);
-    return rc;
+
+    if (rc != 0)
+        return rc;
+    sweep_all(sweeper, batch);
+    json_object_foreach (batch, repository, attempts)
+        add(sweeper, repository, json_integer_value(attempts));
+    end_records(sweeper, records, batch);
+    return 0;
 }
 
 int op_base_sweeper_run(void *arg, struct cc_err *err) {
@@ -317,6 +342,8 @@ int op_base_sweeper_run(void *arg, struct cc_err *err) {
 
     if (!sweeper->pending)
         return 0;
+    json_decref(sweeper->records);
+    sweeper->records = json_object();
     cc_cache_list(sweeper->sets, &sets);
     for (size_t i = 0; i < sets.count; i++) {
         json_t *repositories cc_cleanup(cc_json_decref_p) = repositories_of(sets.items[i]);

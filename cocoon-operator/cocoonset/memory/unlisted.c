@@ -18,6 +18,7 @@
 /* Event GuestMayBeLost (Warning, CocoonSet): A new guest's pod went away while no operator ran, and the registry has no
  * copy of the guest. It starts again. */
 #define EVENT_MAY_BE_LOST "GuestMayBeLost"
+#define NEW_SET_MS 300000 /* longer than an operator's restart; the clocks decide only about that Warning */
 
 struct slot {
     const char *pod_name, *vm_name;
@@ -127,7 +128,8 @@ CC_YIELDS static int list_guest(struct op_pass *pass, const struct slot *slot, s
     return op_losses_store(pass, err);
 }
 
-/* The status lists a pod without a VM, or the operator before this one ended between the finalizer and the status. */
+/* The status lists a pod without a VM, or the operator before this one ended between the finalizer and the status. Any
+ * restart does the latter to the sets that are just being created, so their age must show an outage. */
 static bool may_have_had_pod(struct op_pass *pass, const char *pod_name) {
     const struct cc_cocoonset_status *status = &pass->set->status;
 
@@ -137,7 +139,8 @@ static bool may_have_had_pod(struct op_pass *pass, const char *pod_name) {
     for (size_t i = 0; i < status->toolbox_count; i++)
         if (cc_text_equal(status->toolboxes[i].pod_name, pod_name))
             return cc_text_is_empty(status->toolboxes[i].vm_id);
-    return cc_text_is_empty(status->phase) && cc_text_is_empty(pass->set->from_snapshot) && is_main(pass, pod_name);
+    return cc_text_is_empty(status->phase) && cc_text_is_empty(pass->set->from_snapshot) && is_main(pass, pod_name) &&
+           cc_now_wall().ns / CC_NS_PER_MS - pass->set->base.meta.creation.ns / CC_NS_PER_MS > NEW_SET_MS;
 }
 
 CC_YIELDS static int search(struct op_pass *pass, const char *pod_name, struct cc_err *err) {
@@ -177,8 +180,11 @@ static bool is_to_be_listed(const struct cc_pod *pod) {
     return op_pod_has_vm(pod) && (!cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernated_by_eviction(pod));
 }
 
+/* A set with copyOf has a phase by now. One that lists something has lost an earlier finalizer. */
 void op_unlisted_note_new_set(struct op_pass *pass) {
-    if (cc_text_is_empty(pass->set->status.phase))
+    const struct cc_cocoonset_status *status = &pass->set->status;
+
+    if (status->agent_count == 0 && status->guest_count == 0)
         op_notes_set_searched(&pass->controller->notes, pass->set);
 }
 

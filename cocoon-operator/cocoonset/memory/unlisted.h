@@ -8,7 +8,9 @@
  * These rare cases remain:
  * - If a user has deleted such a guest's pod on a lost host, the guest may fail over all the same.
  * - A base is not used if its node was of release 0.8.0, or while a reboot is under way. Neither is that of a sub-agent
- *   or toolbox that has left the spec before, if the spec has changed since its pod was created. */
+ *   or toolbox that has left the spec before, if the spec has changed since its pod was created.
+ * - A set that is deleted before its search does not keep that base.
+ * - A set without a status gets no Warning in its first five minutes. */
 #ifndef OP_COCOONSET_MEMORY_UNLISTED_H
 #define OP_COCOONSET_MEMORY_UNLISTED_H
 

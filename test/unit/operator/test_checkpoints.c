@@ -451,6 +451,7 @@ static void an_error_page_is_no_absent_base(void *arg CC_UNUSED) {
     end_failover(&t);
 }
 
+#define OUTAGE_MS 600000
 #define LOSS_OF(vm)                                                                                                    \
     "{'stateLosses':[{'podName':'demo-0','vmID':'" vm "','cause':'PodReplaced','time':'2026-01-01T00:00:00Z'}]}"
 
@@ -475,6 +476,18 @@ static void put_base(struct op_test *t, struct cc_pair change) {
     ck_assert_int_eq(cc_snapshot_copy(&t->registry, VM_M, manifest, VM_M, "base", digest, &t->err), 0);
 }
 
+static void begin_with_nodes(struct op_test *t, const char *spec, const char *status) {
+    op_test_begin(t, true);
+    t->controller->options.virtual_nodes = op_new_cache(t, &cc_node_resource);
+    t->controller->options.cluster_id = "here";
+    op_put_set(t, 1, spec, status);
+}
+
+static void end_with_nodes(struct op_test *t) {
+    cc_cache_free(t->controller->options.virtual_nodes);
+    op_test_end(t);
+}
+
 static void only_the_sets_own_unlisted_guest_is_resumed(void *arg CC_UNUSED) {
     static const struct {
         struct cc_pair change;
@@ -493,19 +506,59 @@ static void only_the_sets_own_unlisted_guest_is_resumed(void *arg CC_UNUSED) {
     for (size_t i = 0; i < CC_ARRAY_LENGTH(rows); i++) {
         struct op_test t;
 
-        op_test_begin(&t, true);
-        struct cc_cache *nodes = t.controller->options.virtual_nodes = op_new_cache(&t, &cc_node_resource);
-
-        t.controller->options.cluster_id = "here";
-        op_put_set(&t, 1, "{'agent':{'image':'" IMG "'}}", rows[i].status);
+        begin_with_nodes(&t, "{'agent':{'image':'" IMG "'}}", rows[i].status);
         put_base(&t, rows[i].change);
+        ck_assert_int_eq(cc_sleep_ms(OUTAGE_MS, NULL), 0);
         ck_assert_msg(op_pass(&t) == 0 && op_has_pod(&t, "demo-0"), "row %zu: %s", i, t.err.msg);
         ck_assert_msg(op_has_tag(&t, VM_M, "hibernate") == rows[i].resumes, "row %zu: %s", i, t.event_log.data);
         ck_assert(op_has_event(&t, "(OlderSnapshot): its VM on node node-a was lost") == rows[i].resumes);
         ck_assert(op_has_event(&t, "GuestMayBeLost") == !rows[i].resumes);
-        cc_cache_free(nodes);
-        op_test_end(&t);
+        end_with_nodes(&t);
     }
+}
+
+/* An upgrade has ended the operator between the finalizer and the pod, or the set waits for a quota. */
+static void a_set_that_never_ran_gets_no_warning(void *arg CC_UNUSED) {
+    for (int waits = 0; waits <= 1; waits++) {
+        struct op_test t;
+
+        begin_with_nodes(&t, "{'agent':{'image':'" IMG "'}}", waits ? "{'phase':'Pending'}" : NULL);
+        ck_assert_int_eq(cc_sleep_ms(waits ? OUTAGE_MS : 30000, NULL), 0);
+        ck_assert_msg(op_pass(&t) == 0 && op_has_pod(&t, "demo-0"), "%s", t.err.msg);
+        ck_assert_msg(!op_has_event(&t, "GuestMayBeLost"), "%s", t.event_log.data);
+        end_with_nodes(&t);
+    }
+}
+
+CC_YIELDS static int refuse_base(void *ctx CC_UNUSED, enum cc_registry_op op CC_UNUSED,
+                                 const char *repository CC_UNUSED, const char *reference, struct cc_err *err) {
+    return cc_text_equal(reference, "base") ? cc_err_set(err, CC_UNAVAILABLE, "the base was read") : 0;
+}
+
+/* A set with copyOf has a phase before its finalizer. */
+static void a_new_copy_is_not_searched(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_with_nodes(&t, "{'agent':{'image':'" IMG "'}}", "{'phase':'Pending'}");
+    json_t *set = op_copy(&t, "cocoonsets", "demo");
+
+    cc_json_set_new(json_object_get(set, "metadata"), "finalizers", json_array());
+    op_put(&t, set);
+    cc_memory_registry_set_hook(t.store, refuse_base, NULL);
+    ck_assert_int_eq(op_pass(&t), 0);
+    ck_assert_msg(op_pass(&t) == 0 && op_has_pod(&t, "demo-0"), "%s", t.err.msg);
+    end_with_nodes(&t);
+}
+
+static void a_hibernated_guest_is_not_searched(void *arg CC_UNUSED) {
+    struct op_test t;
+
+    begin_with_nodes(&t, "{'suspend':true,'hibernatePolicy':'release','agent':{'image':'" IMG "'}}",
+                     "{'phase':'Suspended','guests':[{'podName':'demo-0','vmID':'v','hibernated':true}]}");
+    fake_kube_add_resource(t.api, "apps/v1", "ControllerRevision", "controllerrevisions", true);
+    ck_assert_msg(op_pass(&t) == 0, "%s", t.err.msg);
+    ck_assert_int_eq(cc_memory_registry_calls(t.store, CC_REGISTRY_OP_COUNT), 0);
+    end_with_nodes(&t);
 }
 
 static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lost_vm,
@@ -521,7 +574,10 @@ static void (*const cases[])(void *) = {only_a_marked_pod_is_replaced_for_its_lo
                                         a_damaged_copy_never_becomes_latest,
                                         a_failed_resume_is_not_final,
                                         an_error_page_is_no_absent_base,
-                                        only_the_sets_own_unlisted_guest_is_resumed};
+                                        only_the_sets_own_unlisted_guest_is_resumed,
+                                        a_set_that_never_ran_gets_no_warning,
+                                        a_new_copy_is_not_searched,
+                                        a_hibernated_guest_is_not_searched};
 
 START_TEST(checkpoints__cases) {
     cc_test_run_virtual(cases[_i], NULL);

@@ -17,6 +17,7 @@
 #include "reboots.h"
 #include "returns.h"
 #include "scenarios.h"
+#include "store/copies.h"
 #include "support/node/fake_host_internal.h"
 
 #define AWAY_MS 300000 /* for the Node to become Unknown, and for a request of the operator that hangs */
@@ -567,12 +568,9 @@ static bool has_discarded_tag(struct sim_world *world) {
     return false;
 }
 
-/* The damaged blob is one that the base does not share with the CocoonSnapshot. */
-CC_YIELDS static void damaged_base(struct sim_world *world) {
+/* The damaged blob is one that the base does not share with the CocoonSnapshot, which has that memory. */
+CC_YIELDS static size_t lose_with_damaged_base(struct sim_world *world, uint64_t memory) {
     struct cc_manifest *base cc_cleanup(cc_manifest_free_p) = NULL;
-
-    story_create(world, &(struct sim_set_spec){.policy = "never"});
-    uint64_t memory = capture(world, "s");
 
     leave_base(world);
     size_t host = lose_host_of(world, "a-0");
@@ -582,7 +580,14 @@ CC_YIELDS static void damaged_base(struct sim_world *world) {
         cc_memory_registry_damage_blob(world->store, name_of(world, "a-0"), base->config.digest, 0);
         sim_ledger_forget_tags(world);
     }
-    expect_capture(world, fail_over(world, host), "s", memory);
+    return host;
+}
+
+CC_YIELDS static void damaged_base(struct sim_world *world) {
+    story_create(world, &(struct sim_set_spec){.policy = "never"});
+    uint64_t memory = capture(world, "s");
+
+    expect_capture(world, fail_over(world, lose_with_damaged_base(world, memory)), "s", memory);
     expect(world, has_discarded_tag(world), "the damaged base is kept");
     sim_user_delete_snapshot(world, "s");
     story_delete_set(world);
@@ -1117,7 +1122,55 @@ static void story_set_deleted_on_a_dead_host(struct sim_world *world) {
     expect(world, is_kept_under(world, name_of(world, "a-0"), CC_TAG_PREVIOUS, memory), "a kept tag has the base");
 }
 
+static size_t count_tags(struct sim_world *world, const char *vm_name, const char *prefix) {
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist tags = {0};
+    size_t count = 0;
+
+    cc_memory_registry_tags(world->store, vm_name, &arena, &tags);
+    for (size_t i = 0; i < tags.count; i++)
+        count += cc_text_starts_with(tags.items[i], prefix);
+    return count;
+}
+
+/* No node takes the next pod, so the deletion is the first to read the copy. From then on, no failure is an excuse. */
+CC_YIELDS static void delete_with_damaged_copy(struct sim_world *world, bool has_older_state) {
+    story_create(world, &(struct sim_set_spec){.policy = "always"});
+    uint64_t memory = has_older_state ? capture(world, "s") : 0;
+    const char *vm_name = name_of(world, "a-0"), *other = world->nodes[1 - story_index_of(world, "a-0")].name;
+
+    sim_user_cordon(world, other, true);
+    size_t host = lose_with_damaged_base(world, memory);
+
+    taint(world, host);
+    char *copy cc_cleanup(cc_free_p) = story_tagged_manifest(world, vm_name);
+    bool is_damaged =
+        cc_text_contains(copy, OP_ANNOTATION_UNREAD_FOR) && sim_ledger_value_at(world, vm_name, CC_TAG_HIBERNATE) == 0;
+
+    expect(world, is_damaged, "the failover has copied the damaged base unread");
+    sim_user_delete_set(world, "a");
+    sim_sleep(world, AWAY_MS);
+    sim_user_cordon(world, other, false);
+    bring_back(world, host);
+    if (is_damaged && count_tags(world, vm_name, CC_TAG_PREVIOUS "-") == 0)
+        sim_violation(world, "j", "the damaged copy has no kept tag");
+    if (is_damaged && (sim_ledger_value_at(world, vm_name, CC_TAG_LATEST) != memory ||
+                       count_tags(world, vm_name, CC_TAG_LATEST) != (memory > 0)))
+        sim_violation(world, "j", ":latest is not the guest's newest intact state");
+}
+
+CC_YIELDS static void deleted_with_older_state(struct sim_world *world) {
+    delete_with_damaged_copy(world, true);
+}
+
+CC_YIELDS static void deleted_without_intact_state(struct sim_world *world) {
+    delete_with_damaged_copy(world, false);
+}
+
 SIM_SCENARIOS = {
+    {"v3-base-skipped-at-deletion", "a set is deleted before its failover's damaged copy is read", 2,
+     deleted_with_older_state},
+    {"v3-base-damaged-at-deletion", "the same without an older state", 2, deleted_without_intact_state},
     {"base-of-deleted-pod", "the base of a pod that is deleted on a dead host is kept", 2,
      story_deleted_on_a_dead_host},
     {"base-of-scaled-down", "so is that of a sub-agent that is scaled away", 2, story_scaled_down_on_a_dead_host},

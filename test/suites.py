@@ -176,7 +176,8 @@ SUITES = [
     integration("named-snapshots", RELEASE, Timed(90), f"{OP}snapshot/ {OP}cocoonset/requests/", group="state",
                 samples=ci(70, "failover checkpoints_rotate rollback_v3 fork_v3 undo_image_edit undo_deleted_tag")),
     integration("copies", RELEASE, Timed(30), f"{VK}provider/ops/periodic_copy {VK}provider/monitor/periodic_copies {VK}provider/monitor/copy_schedule"
-                f" {VK}provider/ops/inherit_base {OP}cocoonset/memory/failover_check", samples=ci(70, "lost_host chain_of_forks")),
+                f" {VK}provider/ops/inherit_base {OP}cocoonset/memory/failover_check {OP}cocoonset/memory/unlisted",
+                samples=ci(70, "lost_host chain_of_forks")),
     Suite("open-registry", f'{WITH_CLIENT} test/integration/test_open_registry.py "$@"', RELEASE, Timed(45),
           f"{LIB}oci/client/ {LIB}oci/registry/exposure {OP}store/gate {OP}cocoonset/pass/new_guests", (*CLUSTER, CLIENTS), "namespaces",
           samples=ci(50, "no_login")),

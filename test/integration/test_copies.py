@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Periodic copies on real servers, with a simulated host that introduces itself as cocoon-qemu. Words on the command
 line choose cases."""
+import contextlib
 import json
 import pathlib
 import secrets
@@ -8,14 +9,23 @@ import subprocess
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
-from cases import PATIENCE, SET, VM, cocoonset, cocoonsnapshot, expect, expect_in, run_suite  # noqa: E402
+from cases import PATIENCE, SET, VM, cocoonset, cocoonsnapshot, expect, expect_in, is_ready, run_suite  # noqa: E402
 from cluster import enter_namespace, wait  # noqa: E402
-from tenants import TenantCluster, User, attempt, refusal  # noqa: E402
+from tenants import SYSTEM, TenantCluster, User, attempt, refusal, render  # noqa: E402
 from test_incremental import DATA, DELTA, blob_path, memory_of, moved, plugin, start_with_data, write_data  # noqa: E402
 from test_lost_hosts import TAINT, add_host, powered_off, taint  # noqa: E402
 
 COPYING = {"COCOON_SIM_PROFILE": "cocoon-qemu", "VK_COPY_INTERVAL_SECONDS": "2"}
 UNCOPIED = "VMGuestsUncopied"
+
+
+class RecordingCluster(TenantCluster):
+    """As with the chart, the operator keeps records in ConfigMaps."""
+
+    def start_servers(self):
+        super().start_servers()
+        self.apply(render(["retention-rbac"]))
+        self.env["RETENTION_NAMESPACE"] = SYSTEM
 
 
 def last_copy(case):
@@ -166,6 +176,63 @@ def guests_without_copies(case):
     expect("doctor after its remedy", findings(), [])
 
 
+def lost_without_operator(case):
+    """Guests first run, are copied and lose their host and pods while no operator runs, so that no status lists them."""
+    home = add_host(case, **COPYING)
+    case.start(cocoonset())
+    case.apply(cocoonsnapshot("origin"))
+    wait("the snapshot", PATIENCE, lambda: case.api.get(f"{case.snapshots}/origin").get("status", {}).get("readyToUse"))
+    copied, data = {"new-0": "new", "fork-0": "fork", "demo-1": "demo"}, {}
+    pods = {**copied, "uncopied-0": "uncopied", "waiting-0": "waiting"}
+
+    def listed():
+        return {agent["podName"] for found in case.api.must("GET", case.sets)["items"] for agent in found.get("status", {}).get("agents", [])}
+
+    def has_two_more_copies(seen):
+        """The first may have begun before the write."""
+        for pod in copied:
+            seen[pod].add(case.snapshot_digest(pod, "base"))
+        return min(map(len, seen.values())) >= 3
+
+    with contextlib.ExitStack() as outage:
+        with home.vk.held():
+            case.apply(cocoonset(replicas=1), cocoonset("new"), cocoonset("fork", fromSnapshot="origin"),
+                       cocoonset("uncopied", disruptionPolicy="discard"), cocoonset("waiting", nodePool="none"))
+            wait("each status lists its pods", PATIENCE, lambda: listed() >= set(pods))
+            outage.enter_context(case.cluster.operator_stopped())
+        wait("the guests run", PATIENCE, lambda: sum(map(is_ready, case.pods().values())) == 5)
+        for pod in copied:
+            data[pod] = secrets.token_bytes(4096)
+            with memory_of(case, pod).open("r+b") as memory:
+                memory.seek(1 << 20)
+                memory.write(data[pod])
+        seen = {pod: {case.snapshot_digest(pod, "base")} for pod in copied}
+        wait("two more copies of each", PATIENCE, lambda: has_two_more_copies(seen))
+        away = case.add_node(**COPYING)
+        with powered_off(case, home):
+            case.api.must("DELETE", f"/api/v1/nodes/{home.name}")
+            case.kubectl("delete", "pods", "--force", "--grace-period=0", f"--field-selector=spec.nodeName={home.name}")
+            outage.close()
+            for name in ("new", "fork", "demo", "uncopied"):
+                case.await_running_on(away, name)
+            for pod in copied:
+                record = away.vms()[case.vm_name(pod)]
+                expect(f"the data of {pod}", data[pod] in (away.root / "run/cloudhypervisor" / record["id"] / "memory-ranges").read_bytes(), True)
+            expect("the losses", {pod: (loss["cause"], f"on node {home.name} was lost" in loss["message"]) for pod, loss in case.losses().items()},
+                   dict.fromkeys([*copied, "demo-0"], ("OlderSnapshot", True)))
+            case.await_warning("GuestMayBeLost")
+            expect("the pods with a Warning", [message.split()[1] for message in case.warnings("GuestMayBeLost")], ["uncopied-0"])
+
+            records = f"/api/v1/namespaces/{SYSTEM}/configmaps"
+            sweep = f"{records}/sweep-{case.cocoonset('new')['metadata']['uid']}"
+            case.delete(name="new")
+            expect("the record of the sweep", list(json.loads(case.api.get(sweep)["data"]["repositories"])), [case.vm_name("new-0")])
+            for account in (User(case.cluster, case.namespace), case.cluster.agent):
+                expect("requests of a user and of a node", [account.api.call(*request)[0] for request in (
+                    ("GET", sweep), ("DELETE", sweep), ("POST", records, {"metadata": {"name": "sweep-forged"}}))], [403] * 3)
+
+
 if __name__ == "__main__":
     enter_namespace()
-    sys.exit(run_suite([lost_host, chain_of_forks, damaged_state, deleted_set, guests_without_copies], cluster_class=TenantCluster))
+    sys.exit(run_suite([lost_host, chain_of_forks, damaged_state, deleted_set, guests_without_copies], [lost_without_operator],
+                       cluster_class=RecordingCluster))

@@ -297,4 +297,16 @@ MUTANTS = [
         "edits": [(OP + "memory/unlisted.c", "!is_accounted_for(pass, slot, vm_id) &&", "(is_accounted_for(pass, slot, vm_id) || vm_id) &&"),
                   (OP + "memory/unlisted.c", ": epoch.pod >= op_memory_next_number(pass, slot->pod_name);", ": epoch.pod > 0;")],
     },
+    {
+        "name": "deletion-drops-a-damaged-copy",
+        "scenario": "v3-base-damaged-at-deletion",
+        "why": "a backup of the registry could have repaired the guest's only state",
+        "edits": [(CHECK, "rc = keep_copy(pass, vm_name, copy.digest, err);", "rc = vm_name ? 0 : keep_copy(pass, vm_name, copy.digest, err);")],
+    },
+    {
+        "name": "deletion-ignores-an-older-state",
+        "scenario": "v3-base-skipped-at-deletion",
+        "why": "a deleted set gets no :latest although its guest has an intact state",
+        "edits": [(CHECK, "rc = repeat_failover(pass, vm_name, &copy, err);", "rc = vm_name ? 0 : repeat_failover(pass, vm_name, &copy, err);")],
+    },
 ]

@@ -87,12 +87,21 @@ static uint64_t origin_of(const struct sim_world *world, const char *vm_id, uint
 
 /* --- what a failover owes ----------------------------------------------------------------------------------------- */
 
+/* A VM can outlive a pod that a user has deleted by force, and go to the next one, which was to boot fresh. The
+ * snapshot that it had resumed was given up with that pod, and is an undo. The VM's own uploads are still owed. */
+static bool is_owed(struct sim_world *world, const struct sim_vm *vm, const char *vm_id, uint64_t memory) {
+    const json_t *birth = cc_json_member(vm->births, vm_id);
+
+    return has_had(world, vm, vm_id, memory) &&
+           !(cc_json_bool(birth, "hasOutlivedPod") && memory == (uint64_t)cc_json_int(birth, "origin", 0));
+}
+
 static uint64_t in_base(struct sim_world *world, const struct sim_vm *vm, const char *vm_id) {
     uint64_t memory = sim_ledger_value_at(world, vm->name, CC_TAG_BASE);
 
-    if (!has_had(world, vm, vm_id, memory))
+    if (!is_owed(world, vm, vm_id, memory))
         memory = sim_ledger_value_at(world, vm->name, CC_TAG_RESUMED_BASE);
-    return has_had(world, vm, vm_id, memory) ? memory : 0;
+    return is_owed(world, vm, vm_id, memory) ? memory : 0;
 }
 
 /* The newest memory that a user has had captured from that VM in a ready CocoonSnapshot; 0 = none. */
@@ -190,9 +199,14 @@ void sim_base_note_birth(struct sim_world *world, struct sim_vm *vm, const char 
     if (!vm->births)
         vm->births = json_object();
     if (!json_object_get(vm->births, vm_id))
-        cc_json_set_new(
-            vm->births, vm_id,
-            json_pack("{s:I, s:b, s:[]}", "origin", (json_int_t)origin, "isLocalFork", is_local_fork, "tips"));
+        cc_json_set_new(vm->births, vm_id,
+                        json_pack("{s:I, s:b, s:[], s:s}", "origin", (json_int_t)origin, "isLocalFork", is_local_fork,
+                                  "tips", "pod", uid_of(pod)));
+    json_t *birth = json_object_get(vm->births, vm_id);
+
+    if (is_adopted && pod && !cc_text_equal(cc_json_text(birth, "pod"), uid_of(pod)) &&
+        !*sim_annotation(pod, CC_KEY_SNAPSHOT))
+        cc_json_set_new(birth, "hasOutlivedPod", json_true());
     if (!is_adopted && (origin == 0 || vm->lineage.is_forking))
         check_same_pod(world, vm, vm_id);
     if (promise->memory > 0 && !is_adopted && !cc_text_equal(promise->pod_uid, uid_of(pod)))

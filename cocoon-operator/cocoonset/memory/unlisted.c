@@ -7,7 +7,6 @@
 #include "cocoonset/memory/losses.h"
 #include "cocoonset/memory/memory.h"
 #include "cocoonset/memory/saved_bases.h"
-#include "cocoonset/pass/searched_sets.h"
 #include "cocoonset/pass/set_writes.h"
 #include "meta/keys.h"
 #include "meta/pod_origin.h"
@@ -180,17 +179,26 @@ static bool is_to_be_listed(const struct cc_pod *pod) {
     return op_pod_has_vm(pod) && (!cc_object_is_deleting(&pod->base.meta) || cc_pod_is_hibernated_by_eviction(pod));
 }
 
+static void note_searched(struct op_pass *pass) {
+    struct op_set_notes *notes = op_notes_put(&pass->controller->notes, pass->set);
+
+    if (notes)
+        notes->is_searched = true;
+}
+
 /* A set with copyOf has a phase by now. One that lists something has lost an earlier finalizer. */
 void op_unlisted_note_new_set(struct op_pass *pass) {
     const struct cc_cocoonset_status *status = &pass->set->status;
 
     if (status->agent_count == 0 && status->guest_count == 0)
-        op_notes_set_searched(&pass->controller->notes, pass->set);
+        note_searched(pass);
 }
 
 int op_step_unlisted(struct op_pass *pass, struct cc_err *err) {
+    const struct op_set_notes *notes = op_notes_find(&pass->controller->notes, pass->set);
+
     if (!op_memory_is_on(pass) || !pass->controller->options.virtual_nodes || !pass->set->has_spec ||
-        op_notes_is_searched(&pass->controller->notes, pass->set))
+        (notes && notes->is_searched))
         return 0;
     struct op_pods pods cc_cleanup(op_pods_done);
     struct cc_strlist slots = {0};
@@ -219,6 +227,6 @@ int op_step_unlisted(struct op_pass *pass, struct cc_err *err) {
                 cc_strlist_add(&pass->postponed_pods, &pass->arena, slots.items[i]);
     }
     if (is_done)
-        op_notes_set_searched(&pass->controller->notes, pass->set);
+        note_searched(pass);
     return 0;
 }

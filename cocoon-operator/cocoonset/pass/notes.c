@@ -8,7 +8,6 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "cocoonset/pass/searched_sets.h"
 #include "guest/classify.h"
 #include "meta/kept_program.h"
 #include "meta/vm_spec.h"
@@ -17,7 +16,6 @@
 struct op_notes_entry {
     char *uid;
     struct op_set_notes notes;
-    bool is_searched;
     UT_hash_handle hh;
 };
 
@@ -73,16 +71,6 @@ struct op_set_notes *op_notes_put(struct op_notes *notes, const struct cc_cocoon
     entry->uid = cc_xstrdup(set->base.meta.uid);
     HASH_ADD_KEYPTR(hh, notes->entries, entry->uid, strlen(entry->uid), entry);
     return &entry->notes;
-}
-
-void op_notes_set_searched(struct op_notes *notes, const struct cc_cocoonset *set) {
-    if (op_notes_put(notes, set))
-        find(notes, set->base.meta.uid)->is_searched = true;
-}
-
-bool op_notes_is_searched(const struct op_notes *notes, const struct cc_cocoonset *set) {
-    const struct op_notes_entry *entry = find(notes, set->base.meta.uid);
-    return entry && entry->is_searched;
 }
 
 void op_notes_forget_departed(struct op_set_notes *set_notes, size_t index) {

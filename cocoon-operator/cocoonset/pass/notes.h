@@ -41,6 +41,7 @@ struct op_set_notes {
     struct cc_mono reboot_stalled;   /* when the present stage of a reboot first failed; 0 = it has not */
     bool is_new;                     /* this process has added its finalizer; noted only before takeover_ends */
     bool is_namespace_confirmed;     /* by new_sets.c, before the set had a status */
+    bool is_searched;                /* see memory/unlisted.h */
     bool has_displaced_pin;          /* this process has requested a copy of one, which the cache may lack */
     bool has_refused_pod;            /* the API server has forbidden the last create of one */
     bool knows_checkpoints;          /* the cache has once agreed with the server about them */

@@ -10,7 +10,7 @@ import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api
-from bench import cpu_ms, memory, row, run
+from bench import cpu_ms, memory, roomy_cluster, row, run
 from cases import SET, cocoonset, is_ready
 from cluster import Mismatch, enter_namespace, wait
 from guest_watch import ask
@@ -108,4 +108,4 @@ if __name__ == "__main__":
     # At the usual 50 ticks a second, the guests that wait for their turn would take the CPU from those that move.
     os.environ.setdefault("COCOON_SIM_TICK_MS", "500")
     os.environ.update(GO_DEFAULTS)
-    run("bench_drain", measure)
+    run("bench_drain", measure, roomy_cluster())

@@ -14,7 +14,7 @@ import time
 
 sys.path.insert(1, str(pathlib.Path(__file__).resolve().parents[1] / "cluster"))
 from api import Api
-from bench import row, run
+from bench import roomy_cluster, row, run
 from bench_drain import PATIENCE, await_ready, read_guests
 from cases import SET, VM, cocoonset
 from cluster import Mismatch, enter_namespace, wait
@@ -124,4 +124,4 @@ if __name__ == "__main__":
     os.environ.setdefault("COCOON_SIM_TICK_MS", "500")
     os.environ.update(GO_DEFAULTS)
     with on_processors(PROCESSORS[:len(PROCESSORS) // 2]):
-        run("bench_failover", measure)
+        run("bench_failover", measure, roomy_cluster())

@@ -155,6 +155,16 @@ def finish(name, status=0):
     sys.exit(status or int(missed > 0))
 
 
+def roomy_cluster():
+    """A host keeps as much of its disk free as its guests have memory, so hundreds need more than most machines have.
+    Simulated guests hardly use it, and this file system takes memory only for what is written. Call before any thread starts."""
+    directory = tempfile.mkdtemp(prefix="cocoon-bench-")
+    os.unshare(os.CLONE_NEWNS)
+    subprocess.run(["mount", "--make-rprivate", "/"], check=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2T", "tmpfs", directory], check=True)
+    return Cluster(directory)
+
+
 def run(name, measure, cluster=None):
     cluster = cluster or Cluster(tempfile.mkdtemp(prefix="cocoon-bench-"))
     try:
@@ -171,4 +181,4 @@ def run(name, measure, cluster=None):
 if __name__ == "__main__":
     previous_release(last_release())  # its build may download, which the namespace cannot
     enter_namespace()
-    run("bench", measure)
+    run("bench", measure, roomy_cluster())

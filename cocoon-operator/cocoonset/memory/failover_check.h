@@ -13,16 +13,17 @@
 #define OP_COCOONSET_MEMORY_FAILOVER_CHECK_H
 
 #include "cocoonset/pass/pass.h"
+#include "store/copies.h"
 
 /* The value of OP_ANNOTATION_UNREAD_FOR for a copy of that lost guest, in the arena. NULL if the operator must download
  * the state itself: no pod follows, the failover could not be taken back, or it has been. */
 const char *op_failover_describe_unread(struct op_pass *pass, const struct cc_guest_status *guest);
+/* What that function has written, as a new reference. NULL unless it is a copy of that VM. */
+json_t *op_failover_entry_in(const struct op_stored *copy, const char *vm_id);
+/* Step 2, in memory, with such an entry. */
+void op_failover_mark_lost(struct op_pass *pass, struct cc_guest_status *guest, const json_t *entry);
 /* The steps above, for one guest. It makes no request unless that guest has failed over and has no VM yet. After an
  * error, the guest's pod must not be created. The entries of pass->guests may move in memory. */
 CC_YIELDS CC_MUST_USE int op_failover_check(struct op_pass *pass, const char *pod_name, struct cc_err *err);
-/* For a set that is being deleted and has no pods, before such a copy becomes :latest. Downloads it. A damaged one gets
- * a kept tag, and the newest intact state replaces it in :hibernate; without one, that tag is deleted. UNAVAILABLE
- * then, so that the next reconcile reads the tag again. */
-CC_YIELDS CC_MUST_USE int op_failover_check_last(struct op_pass *pass, const char *vm_name, struct cc_err *err);
 
 #endif

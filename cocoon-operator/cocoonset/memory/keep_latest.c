@@ -3,7 +3,7 @@
 #include "base/json.h"
 #include "base/text.h"
 #include "cocoonset/memory/deferred_read.h"
-#include "cocoonset/memory/failover_check.h"
+#include "cocoonset/memory/failover_last.h"
 #include "cocoonset/memory/garbage.h"
 #include "cocoonset/memory/keep.h"
 #include "cocoonset/pass/snapshots.h"

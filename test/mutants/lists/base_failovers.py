@@ -4,6 +4,7 @@ from edits import OP, VK
 ORDER, GUESTS = "cocoon-operator/guest/saved_states.c", "cocoon-operator/guest/guests.c"
 READ, RESUME, PODS = OP + "memory/failover_states.c", OP + "memory/failover_resume.c", OP + "memory/lost_pods.c"
 BASES, CHECK = OP + "memory/saved_bases.c", OP + "memory/failover_check.c"
+LAST = OP + "memory/failover_last.c"
 # Part of the mutants that leave a guest unlisted, since the search for its base would make them harmless.
 NO_SEARCH = (OP + "memory/unlisted.c", "if (has_unlisted_guest(pass, &slot))", "if (has_unlisted_guest(pass, &slot) && !pod_name)")
 
@@ -301,12 +302,12 @@ MUTANTS = [
         "name": "deletion-drops-a-damaged-copy",
         "scenario": "v3-base-damaged-at-deletion",
         "why": "a backup of the registry could have repaired the guest's only state",
-        "edits": [(CHECK, "rc = keep_copy(pass, vm_name, copy.digest, err);", "rc = vm_name ? 0 : keep_copy(pass, vm_name, copy.digest, err);")],
+        "edits": [(LAST, "rc = keep_copy(pass, vm_name, copy.digest, err);", "rc = vm_name ? 0 : keep_copy(pass, vm_name, copy.digest, err);")],
     },
     {
         "name": "deletion-ignores-an-older-state",
         "scenario": "v3-base-skipped-at-deletion",
         "why": "a deleted set gets no :latest although its guest has an intact state",
-        "edits": [(CHECK, "rc = repeat_failover(pass, vm_name, &copy, err);", "rc = vm_name ? 0 : repeat_failover(pass, vm_name, &copy, err);")],
+        "edits": [(LAST, "rc = repeat_failover(pass, vm_name, &copy, err);", "rc = vm_name ? 0 : repeat_failover(pass, vm_name, &copy, err);")],
     },
 ]

@@ -8,7 +8,6 @@
 #include "oci/kept_tags.h"
 #include "oci/reference.h"
 #include "pods/failures.h"
-#include "retention/uses.h"
 
 const struct cc_kube_resource op_retention_record_resource = {
     .api_version = "v1", .kind = "ConfigMap", .plural = "configmaps", .namespaced = true};
@@ -28,6 +27,11 @@ static bool is_on(const struct op_retention_policy *policy, int32_t ttl_s) {
 
 bool op_is_refusal(int rc, const struct cc_err *err) {
     return rc == CC_INVALID || rc == CC_NOT_FOUND || (rc != 0 && err->status == 403);
+}
+
+const char *op_readers_of(const struct op_stored *stored, struct cc_arena *arena) {
+    return cc_arena_printf(arena, "%s,%s", cc_text_or(op_stored_annotation(stored, CC_ANNOTATION_OWNER_NAMESPACE), "*"),
+                           op_stored_annotation(stored, CC_ANNOTATION_SHARED_WITH));
 }
 
 int op_retention_record(const struct op_retention_policy *policy, const struct cc_kube *kube,

@@ -6,6 +6,7 @@
 #include "api/cocoonset.h"
 #include "kube/event_recorder.h"
 #include "oci/registry.h"
+#include "store/copies.h"
 
 #define OP_KEY_RETAINED "cocoonset.cocoonstack.io/retained-latest" /* the label of the records */
 
@@ -41,5 +42,8 @@ struct op_retention_record {
 };
 /* Strings are borrowed from json. False when it is malformed. */
 bool op_retention_record_read(const json_t *json, struct op_retention_record *ret);
+/* The namespaces that may start from a snapshot, joined by ',', or "*". Only their uses count, so that a stranger
+ * cannot keep what its owner has deleted. In the arena. */
+const char *op_readers_of(const struct op_stored *stored, struct cc_arena *arena);
 
 #endif

@@ -63,11 +63,6 @@ int op_uses_add(json_t *uses, const struct cc_kube *kube, const struct cc_kube_r
     return cc_kube_list(kube, &all, kind == &cc_cocoonset_resource ? add_set : add_object, NULL, uses, NULL, err);
 }
 
-const char *op_readers_of(const struct op_stored *stored, struct cc_arena *arena) {
-    return cc_arena_printf(arena, "%s,%s", cc_text_or(op_stored_annotation(stored, CC_ANNOTATION_OWNER_NAMESPACE), "*"),
-                           op_stored_annotation(stored, CC_ANNOTATION_SHARED_WITH));
-}
-
 static bool is_used(const json_t *uses, const char *name, const char *readers) {
     const char *namespace;
     json_t *unused;

@@ -11,9 +11,6 @@
  * that is too large to read. */
 CC_YIELDS CC_MUST_USE int op_uses_add(json_t *uses, const struct cc_kube *kube, const struct cc_kube_resource *kind,
                                       struct cc_err *err);
-/* The namespaces that may start from a snapshot, joined by ',', or "*". Only their uses count, so that a stranger
- * cannot keep what its owner has deleted. In the arena. */
-const char *op_readers_of(const struct op_stored *stored, struct cc_arena *arena);
 /* For the tag of a deleted set: the set exists again, a pod has that VM, or an image names the repository. For any
  * other: an image names that tag or its digest. */
 bool op_uses_need(const json_t *uses, const struct op_retention_record *record, const char *readers);

@@ -14,6 +14,7 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
+#include "guest/record.h"
 #include "meta/discarded.h"
 #include "meta/keys.h"
 #include "meta/pod_origin.h"
@@ -44,14 +45,17 @@ static void add_pod(struct op_base_sweeper *sweeper, const struct cc_object *own
     add(sweeper, cc_vm_name(owner->meta.namespace, pod_name, &arena), 0);
 }
 
-/* The repositories in which the set may have a base, as the keys of a new object. */
+/* The repositories in which the set may have a base or a kept tag, as the keys of a new object. */
 static json_t *repositories_of(const struct cc_object *set) {
     const struct cc_cocoonset_status *status = &cc_cocoonset_of(set)->status;
     struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
     struct cc_strlist pods = {0}, stashed = {0};
+    struct op_record record cc_cleanup(op_record_done);
     json_t *repositories = json_object();
 
+    op_record_parse(cc_strmap_get(&set->meta.annotations, CC_KEY_SNAPSHOTS), set->meta.name, &arena, &record);
     op_managed_slots(cc_cocoonset_of(set), &arena, &pods);
+    op_record_add_former_slots(&record, &arena, &pods);
     for (size_t i = 0; i < status->guest_count; i++)
         cc_strlist_add(&pods, &arena, status->guests[i].pod_name);
     for (size_t i = 0; i < status->loss_count; i++)

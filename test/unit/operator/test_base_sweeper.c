@@ -146,8 +146,27 @@ static void failing_repositories_hold_up_no_other(void *arg CC_UNUSED) {
     end(&rig);
 }
 
+/* A late write can bring a kept tag back after the last leader has noted its repository. */
+static void a_new_leader_sweeps_a_hibernated_slot_that_has_left_the_spec(void *arg CC_UNUSED) {
+    struct rig rig;
+    json_t *json = api_json("{'apiVersion':'cocoonset.cocoonstack.io/v1','kind':'CocoonSet','spec':{'agent':{}},"
+                            "'metadata':{'namespace':'ns','name':'demo','uid':'u','annotations':{}}}");
+    char *record cc_cleanup(cc_free_p) =
+        cc_xasprintf("{\"uid\":\"u\",\"guests\":{\"1\":\"pinned 1.3 sha256:%064d\"}}", 0);
+
+    begin(&rig);
+    cc_json_set_text(cc_json_path(json, "metadata", "annotations", NULL), CC_KEY_SNAPSHOTS, record);
+    op_put(&rig.t, json);
+    pass_ms(10);
+    lead(&rig);
+    pass_ms(BATCH_MS + 1000);
+    ck_assert_int_eq(lists(&rig), 2);
+    end(&rig);
+}
+
 static void (*const cases[])(void *) = {a_name_that_is_reused_piles_up_no_records, a_standby_keeps_no_records,
-                                        a_failing_registry_is_asked_little, failing_repositories_hold_up_no_other};
+                                        a_failing_registry_is_asked_little, failing_repositories_hold_up_no_other,
+                                        a_new_leader_sweeps_a_hibernated_slot_that_has_left_the_spec};
 
 START_TEST(base_sweeper__cases) {
     cc_test_run_virtual(cases[_i], NULL);

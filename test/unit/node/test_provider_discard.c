@@ -197,6 +197,23 @@ static void reboot_saves_nothing_before_its_boot(struct provider_bench *bench) {
     ck_assert_uint_eq(fake_host_calls(bench->host, "snapshot export"), 0);
 }
 
+/* As after a removal of the VM that failed halfway. */
+static void evicted_reboot_boots_no_stopped_vm(struct provider_bench *bench) {
+    make_rebooted(bench);
+    provider_bench_stop(bench);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_VM_ID);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_LIFECYCLE_STATE "=failed");
+    provider_bench_annotate(bench, "demo-0", CC_KEY_DISRUPTION_POLICY "=" CC_DISRUPTION_HIBERNATE);
+    provider_bench_annotate(bench, "demo-0", CC_KEY_EVICTION_RECORDED "=true");
+    fake_host_set_vm_state(bench->host, N, "stopped", false);
+    provider_bench_evict(bench, "demo-0");
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    provider_bench_drive(bench, 60000);
+    ck_assert_uint_eq(fake_host_calls(bench->host, "vm start"), 0);
+    ck_assert_uint_eq(fake_host_vm_count(bench->host), 0);
+    ck_assert(!has_pod(bench));
+}
+
 static void rebooted_guest_is_saved(struct provider_bench *bench) {
     make_rebooted(bench);
     delete_pod(bench);
@@ -204,17 +221,12 @@ static void rebooted_guest_is_saved(struct provider_bench *bench) {
 }
 
 static void (*const cases[])(struct provider_bench *bench) = {
-    until_deleted_writes_no_latest,
-    always_uploads_once,
-    pod_that_lags_behind_its_set_is_saved,
-    stopped_vm_is_booted,
-    unreadable_set_keeps_the_guest,
-    failed_save_says_how_to_give_up,
-    deleted_namespace_saves_nothing,
-    eviction_under_discard_saves_nothing,
-    forced_deletion_saves_nothing,
-    reboot_saves_nothing_before_its_boot,
-    rebooted_guest_is_saved,
+    until_deleted_writes_no_latest,        always_uploads_once,
+    pod_that_lags_behind_its_set_is_saved, stopped_vm_is_booted,
+    unreadable_set_keeps_the_guest,        failed_save_says_how_to_give_up,
+    deleted_namespace_saves_nothing,       eviction_under_discard_saves_nothing,
+    forced_deletion_saves_nothing,         reboot_saves_nothing_before_its_boot,
+    evicted_reboot_boots_no_stopped_vm,    rebooted_guest_is_saved,
 };
 
 START_TEST(discard__holds) {

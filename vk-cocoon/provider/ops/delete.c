@@ -15,6 +15,7 @@
 #include "provider/monitor/probe.h"
 #include "provider/monitor/push_queue.h"
 #include "provider/ops/discard.h"
+#include "provider/ops/disk_boot.h"
 #include "provider/ops/eviction.h"
 #include "provider/ops/hibernate_recovery.h"
 #include "provider/ops/inherit_base.h"
@@ -43,6 +44,18 @@ static bool keeps_snapshot(const struct vk_op *op) {
            (op->entry->observed && cc_flag_is_set(&op->entry->observed->base.meta.annotations, CC_KEY_KEEP_SNAPSHOT));
 }
 
+/* The snapshot is still the guest of a pending boot, so a VM that has stopped there is neither booted nor saved. */
+static int take_found_vm(struct vk_op *op, const struct vk_vm *vm, const struct vk_vm **ret, struct cc_err *err) {
+    if (vk_vm_is_running(vm) || !vk_disk_boot_is_pending(op->pod)) {
+        *ret = vk_vm_ref(vm);
+        return 0;
+    }
+    if (vk_disk_boot_remove(op, vm, err) != 0)
+        return err->code;
+    vk_named_drop(op->provider, op->spec.vm_name, vm->id);
+    return 0;
+}
+
 /* Without a bound VM the host is asked by name, so that nothing leaks. *ret: a reference, or NULL. */
 static int find_vm(struct vk_op *op, const struct vk_vm **ret, struct cc_err *err) {
     const struct vk_runtime *runtime = &op->provider->options.runtime;
@@ -66,7 +79,7 @@ static int find_vm(struct vk_op *op, const struct vk_vm **ret, struct cc_err *er
         vk_stale_create_watch(op->provider, vm);
         rc = cc_err_set(err, CC_UNAVAILABLE, "vm %s is still being created, waiting for the stale-create sweep", name);
     } else if (vk_stray_check(op->provider, op->pod, err) == 0) {
-        *ret = cc_take(vm);
+        rc = take_found_vm(op, vm, ret, err);
     } else if (err->code == CC_CONFLICT) {
         /* Saving it would replace the snapshot of the guest that went on elsewhere. */
         cc_log_warn("vm of an earlier pod is left alone", CC_KV("vm", name), CC_KV("pod", op->entry->key));

@@ -9,6 +9,7 @@
 #include "oci/reference.h"
 #include "provider/state/access.h"
 #include "support/node/fake_host_internal.h"
+#include "tenants.h"
 
 /* --- pending checks ----------------------------------------------------------------------------------------------- */
 
@@ -127,14 +128,21 @@ bool sim_local_copies_note_clone(struct sim_daemon *daemon, const char *vm_name,
     return count(world, SIM_CLONE_CACHED, is_cached);
 }
 
+/* A host may cache a snapshot while its tag exists. sim_named_rest checks that a tag goes with its object. */
 static bool is_in_a_snapshot(struct sim_world *world, uint64_t memory) {
-    json_t *snapshots cc_cleanup(cc_json_decref_p) = sim_snapshots(world);
+    struct cc_arena arena cc_cleanup(cc_arena_done) = {0};
+    struct cc_strlist repositories = {0};
 
-    for (size_t i = 0; i < json_array_size(snapshots); i++) {
-        const char *tag = cc_json_text(cc_json_member(json_array_get(snapshots, i), "status"), "tag");
+    sim_tenants_repositories(&arena, &repositories);
+    for (const struct sim_vm *vm = world->vms; vm; vm = vm->next)
+        cc_strlist_add(&repositories, &arena, vm->name);
+    for (size_t i = 0; i < repositories.count; i++) {
+        struct cc_strlist tags = {0};
 
-        for (const struct sim_vm *vm = world->vms; vm && tag; vm = vm->next)
-            if (sim_ledger_value_at(world, vm->name, tag) == memory)
+        cc_memory_registry_tags(world->store, repositories.items[i], &arena, &tags);
+        for (size_t k = 0; k < tags.count; k++)
+            if (sim_is_snapshot_tag(tags.items[k]) &&
+                sim_ledger_value_at(world, repositories.items[i], tags.items[k]) == memory)
                 return true;
     }
     return false;

@@ -178,6 +178,11 @@ void sim_tenants_tick(struct sim_world *world) {
         fake_kube_drop(world->api, "namespaces", "", NAMESPACE);
 }
 
+void sim_tenants_repositories(struct cc_arena *arena, struct cc_strlist *out) {
+    for (size_t i = 0; i < CC_ARRAY_LENGTH(PODS); i++)
+        cc_strlist_add(out, arena, cc_vm_name(NAMESPACE, PODS[i], arena));
+}
+
 bool sim_tenants_rest(const struct sim_world *world, char *buffer, size_t bytes) {
     if (!world->tenants || !sim_is_deleting(namespace_of(world)))
         return true;

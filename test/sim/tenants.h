@@ -11,6 +11,8 @@ void sim_tenants_build(struct sim_world *world);
 /* Acts as the namespace controller and lets the guests work. This and the next also accept a run without tenants. */
 void sim_tenants_tick(struct sim_world *world);
 bool sim_tenants_rest(const struct sim_world *world, char *buffer, size_t bytes);
+/* Adds the names of the repositories that the tenants' guests use. */
+void sim_tenants_repositories(struct cc_arena *arena, struct cc_strlist *out);
 /* A fiber of tenants who follow each other while faults are on. */
 CC_YIELDS void sim_tenants_run(void *world);
 

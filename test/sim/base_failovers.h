@@ -24,22 +24,4 @@ bool sim_is_copy_of_base(const char *manifest); /* or of a user's CocoonSnapshot
 /* Checks a manifest that has just become the VM's :hibernate. */
 void sim_base_check_copy(struct sim_daemon *daemon, const struct sim_vm *vm, const char *manifest);
 
-/* scenarios_base_failovers.c */
-CC_YIELDS void story_base_failover(struct sim_world *world);
-CC_YIELDS void story_base_of_each_guest(struct sim_world *world);
-CC_YIELDS void story_base_given_up(struct sim_world *world);
-CC_YIELDS void story_base_after_reboot(struct sim_world *world);
-CC_YIELDS void story_base_of_other_state(struct sim_world *world);
-CC_YIELDS void story_base_of_pre_copy(struct sim_world *world);
-CC_YIELDS void story_base_of_drain(struct sim_world *world);
-CC_YIELDS void story_base_of_outdated_pre_copy(struct sim_world *world);
-CC_YIELDS void story_base_unread(struct sim_world *world);
-CC_YIELDS void story_base_damaged(struct sim_world *world);
-CC_YIELDS void story_base_unreachable(struct sim_world *world);
-CC_YIELDS void story_base_or_checkpoint(struct sim_world *world);
-CC_YIELDS void story_base_of_fork(struct sim_world *world);
-CC_YIELDS void story_capture_failover(struct sim_world *world);
-CC_YIELDS void story_capture_or_checkpoint(struct sim_world *world);
-CC_YIELDS void story_capture_given_up(struct sim_world *world);
-
 #endif

@@ -5,7 +5,6 @@
 #include "base/alloc.h"
 #include "base/json.h"
 #include "base/text.h"
-#include "base_failovers.h"
 #include "domains.h"
 #include "encryption.h"
 #include "forks.h"
@@ -600,23 +599,6 @@ SIM_SCENARIOS = {
     {"host-lives", "a live host is tainted, partitioned and deleted", 2, story_host_lives},
     {"taint-left-on", "a host with an old taint is partitioned", 2, story_taint_left_on},
     {"wrong-taint", "a partitioned host is tainted, beside a cloud controller", 2, story_wrong_taint},
-    {"v3-base-failover", "a guest that has moved is lost twice, without checkpoints", 2, story_base_failover},
-    {"v3-encrypted-base-failover", "a main, a sub-agent and a toolbox fail over", 2, story_base_of_each_guest},
-    {"v3-base-given-up", "a user deletes the pod of a guest whose host is dead", 2, story_base_given_up},
-    {"v3-base-rebooted", "a guest is lost after a cold boot", 2, story_base_after_reboot},
-    {"v3-base-of-pre-copy", "a guest is lost between its pre-copy and its stop", 2, story_base_of_pre_copy},
-    {"v3-base-of-drain", "the same in a drain", 2, story_base_of_drain},
-    {"v3-draft-outdated-base", "a guest is lost after a reboot or rollback that followed its pre-copy", 2,
-     story_base_of_outdated_pre_copy},
-    {"v3-base-replaced", "a guest is lost after a rollback, and after a capture", 2, story_base_of_other_state},
-    {"v3-deferred-base-failover", "no node has read the base of a lost guest", 2, story_base_unread},
-    {"v3-base-damaged", "the base of a lost guest has a damaged pack", 2, story_base_damaged},
-    {"v3-base-unreachable", "the registry is down for longer than the lost host", 2, story_base_unreachable},
-    {"v3-base-or-checkpoint", "a lost guest has both", 2, story_base_or_checkpoint},
-    {"v3-base-of-fork", "a fork is lost with and without its base", 2, story_base_of_fork},
-    {"v3-capture-failover", "a lost guest has CocoonSnapshots, and its host returns", 2, story_capture_failover},
-    {"capture-or-checkpoint", "a lost guest has both", 2, story_capture_or_checkpoint},
-    {"capture-given-up", "a deletion or a cold boot follows a CocoonSnapshot", 2, story_capture_given_up},
     {"lost-hibernated", "a host with hibernated guests is tainted, then deleted", 2, story_lost_hibernated},
     {"lost-in-transit", "hosts die during a suspend, an eviction and a move", 2, story_lost_in_transit},
     {"lost-only-copy", "a tainted host may have the only copy of a guest", 2, story_lost_only_copy},

@@ -158,7 +158,7 @@ enum fake_fault_kind {
     FAKE_FAIL_AFTER, /* took effect, error */
     FAKE_HANG,       /* no effect, waits until cancelled or the deadline */
     FAKE_HANG_AFTER, /* took effect, then waits so */
-    FAKE_SKIP,       /* saves, "vm restore" and "vm rm" only: no effect, success */
+    FAKE_SKIP,       /* saves, "vm restore" and "vm rm": no effect, success; "vm list": an empty list */
     FAKE_DETACH,     /* "vm hibernate" only: error, and takes effect FAKE_DETACHED_MS later */
     FAKE_DELAY,      /* only sleeps delay_ms first, then works */
     FAKE_CUT,        /* export: the stream ends in the middle and the verdict is a failure; import: the verdict is */

@@ -23,7 +23,7 @@ int fake_vm_list(void *ctx, struct vk_vm_list *ret, struct cc_err *err) {
     if (rc != 0)
         return rc;
     *ret = (struct vk_vm_list){.items = cc_xcalloc(fake_host_vm_count(host) + 1, sizeof *ret->items)};
-    for (const struct fake_vm *vm = host->vms; vm; vm = vm->next)
+    for (const struct fake_vm *vm = call.fault.kind == FAKE_SKIP ? NULL : host->vms; vm; vm = vm->next)
         ret->items[ret->count++] = vk_vm_ref(vm->record);
     return 0;
 }

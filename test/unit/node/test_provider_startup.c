@@ -197,6 +197,25 @@ static void vanished_is_not_ready(struct provider_bench *bench) {
 }
 BENCH_TEST(startup__vanished_vm_is_not_ready_at_a_new_generation, vanished_is_not_ready)
 
+/* The CLI prints nothing, and then cannot inspect the VM either. Neither proves that the guest is lost. */
+static void unlisted_is_adopted(struct provider_bench *bench) {
+    provider_bench_make(bench, "demo-0", RUN_POD);
+    provider_bench_sleep(40000);
+    fake_host_fail_always(bench->host, "vm list", (struct fake_fault){.kind = FAKE_SKIP});
+    fake_host_fail_always(bench->host, "vm inspect", (struct fake_fault){.kind = FAKE_FAIL});
+    restart(bench);
+    provider_bench_drive(bench, 10000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "");
+    ck_assert_ptr_nonnull(strstr(provider_bench_annotation(bench, "demo-0", CC_KEY_LIFECYCLE_REASON), "VMUnknown"));
+    fake_host_clear_faults(bench->host);
+    provider_bench_drive(bench, 120000);
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_STATE_LOSS), "");
+    ck_assert_str_eq(provider_bench_annotation(bench, "demo-0", CC_KEY_VM_ID), fake_host_vm_id(bench->host, N));
+    ck_assert_str_eq(provider_bench_state(bench, "demo-0"), "ready");
+    ck_assert_ptr_null(strstr(fake_host_log(bench->host), "vm run"));
+}
+BENCH_TEST(startup__unlisted_vm_is_not_lost, unlisted_is_adopted)
+
 /* --- stale creates
  * --------------------------------------------------------------------------------------------------------------------
  */
@@ -520,6 +539,7 @@ int main(void) {
     tcase_add_test(tcase, startup__adopts_by_name);
     tcase_add_test(tcase, startup__settled_pod_costs_no_write);
     tcase_add_test(tcase, startup__vanished_vm_is_not_ready_at_a_new_generation);
+    tcase_add_test(tcase, startup__unlisted_vm_is_not_lost);
     tcase_add_test(tcase, stale_create__collected_or_watched);
     tcase_add_test(tcase, stale_create__not_creating);
     tcase_add_test(tcase, orphan__is_reported_and_kept);

@@ -337,8 +337,29 @@ static int current_record(struct vk_op *op, const struct vk_vm *known, const str
     return rc == 0 ? 0 : cc_err_wrap(err, "start vm %s before adoption", name);
 }
 
+/* The index comes from a list, and a CLI that prints nothing looks like an empty host. So only an inspect may say that
+ * the pod's VM is gone: the operator would then replace the pod, and that removes the VM. */
+static int index_unlisted(struct vk_op *op, struct cc_err *err) {
+    const struct vk_runtime *runtime = &op->provider->options.runtime;
+    const char *id = cc_pod_annotation(op->pod, CC_KEY_VM_ID);
+    const struct vk_vm *vm = NULL;
+
+    if (!vk_pod_has_id(op->pod) || vk_named_find(op->provider, op->spec.vm_name, false))
+        return 0;
+    int rc = runtime->ops->inspect(runtime->ctx, id, &vm, err);
+
+    if (rc == 0 && cc_text_equal(vm->name, op->spec.vm_name))
+        vk_named_put(op->provider, vm);
+    vk_vm_unref(vm);
+    if (rc == 0 || rc == CC_NOT_FOUND)
+        return 0;
+    return vk_op_fail_for(op, CC_POD_REASON_VM_UNKNOWN, cc_err_wrap(err, "inspect vm %s before adoption", id));
+}
+
 /* *ret stays NULL when there is nothing to adopt. */
 static int find_adoptable(struct vk_op *op, const struct vk_vm **ret, struct cc_err *err) {
+    if (index_unlisted(op, err) != 0)
+        return err->code;
     const struct vk_vm *known = vk_named_get(op->provider, op->spec.vm_name);
 
     if (!known || vk_vm_is_macos(known))

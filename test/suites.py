@@ -251,7 +251,7 @@ SUITES = [
     integration("snapshots", RELEASE, Timed(80), f"{TRANSFERS} {OP}hibernation/ {VK}provider/ops/"),
     integration("upgrade-check", RELEASE, Timed(40), f"{LIB}upgrade/ {CHART}templates/crd-upgrade {OP}apply_crds {PLUGIN}doctor/upgrade"),
     integration("tunnel", RELEASE, 190, f"{HOST_SETUP}network/ {VK}firewall/", needs="firewall"),
-    integration("bad-input", RELEASE, 300, f"{VK}runtime/ {VK}pods/ {LIB}oci/client/", "$*"),
+    integration("bad-input", RELEASE, 300, f"{VK}runtime/ {VK}pods/ {LIB}oci/client/", "$*", slots=ALL_SLOTS),
     integration("bad-sets", RELEASE, 120, f"{LIB}api/ {LIB}oci/client/", "$*"),
     integration("claim-kills", RELEASE, 120, POOLS),
     Suite("client-names", f'{WITH_CLIENT} test/integration/client_names.py "$@"', RELEASE, 120, CLIENT, (*VMS, CLIENTS), "namespaces"),

@@ -215,7 +215,7 @@ $(PLUGIN): $(BUILD)/obj/kubectl-cocoon/main.o $(PLUGIN_LIB) $(LIB)
 $(COCOON_SIM): $(call objects,$(SIM_SOURCES) $(sort $(wildcard $(patsubst %,vk-cocoon/programs/qemu/%/*.c,host store cli)))) $(LIB)
 	$(say) LINK $@
 	$(QUIET)$(CC) $(CFLAGS) $(LDFLAGS) -Wl,--wrap=print_json,--wrap=archive_export,--wrap=archive_import,--wrap=sync_path \
-		-o $@ $^ $(LDLIBS)
+		-o $@ $^ -Wl,--as-needed $(LDLIBS)
 
 # Not part of `all`, since the first build downloads a kernel.
 BOOT_LAYER := $(BUILD)/boot-layer.tar

@@ -65,7 +65,8 @@ def crowding():
 def wait(what, seconds, probe, interval=0.1):
     """Repeats probe() until it gives something true and returns that; Mismatch with the last state after `seconds`.
 
-    They are seconds of a machine with a processor to spare: time that the servers spend queueing for one is not theirs."""
+    They are seconds of a machine with a processor to spare: time that the servers spend queueing for one is not theirs.
+    That holds for the interval too, or the probes of many waiting cases would take the processor from what they wait for."""
     begun = counted = time.monotonic()
     spent = 0
     while True:
@@ -80,10 +81,11 @@ def wait(what, seconds, probe, interval=0.1):
         except (Mismatch, subprocess.SubprocessError, OSError) as error:
             last = error
         now = time.monotonic()
-        spent, counted = spent + (now - counted) / crowding(), now
+        slowdown = crowding()
+        spent, counted = spent + (now - counted) / slowdown, now
         if spent > seconds:
             raise Mismatch(f"{what}: not so within {now - begun:.0f} s (last: {last})")
-        time.sleep(interval)
+        time.sleep(interval * max(slowdown / 2, 1))
 
 
 # Above the daemons' default ports, and below those of the activator and of outgoing connections.

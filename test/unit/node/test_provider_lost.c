@@ -2,6 +2,7 @@
  * no other VM is set aside. The simulator has the crashes. */
 #include <check.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/alloc.h"
 #include "base/json.h"
@@ -68,6 +69,29 @@ static void expect_disconnected_and_kept(struct provider_bench *bench, const cha
     ck_assert_pstr_eq(disconnected, id);
     expect_later(bench, id, true, false);
     bench->provider->options.isolation = (struct vk_isolation){0};
+}
+
+/* What a crash during the call would leave in the journal. */
+static struct fake_fault copy_journal(void *ctx, const char *verb, const char *line CC_UNUSED) {
+    if (strcmp(verb, "vm run") == 0)
+        *(json_t **)ctx = json_deep_copy(journal);
+    return (struct fake_fault){.kind = FAKE_OK};
+}
+
+static void the_owner_is_recorded_before_its_vm_starts(struct provider_bench *bench) {
+    json_t *at_crash = NULL;
+
+    fake_host_on_call(bench->host, copy_journal, &at_crash);
+    const char *id = start_guest(bench);
+
+    fake_host_on_call(bench->host, NULL, NULL);
+    provider_bench_stop(bench);
+    json_decref(journal);
+    journal = at_crash;
+    fake_kube_drop(bench->server, "pods", "ns", "demo-0");
+    fake_kube_touch(bench->server, "cocoonsets", "ns", "demo", SUCCESSOR);
+    ck_assert_int_eq(provider_bench_start(bench, NULL), 0);
+    expect_later(bench, id, false, true);
 }
 
 static void a_vm_is_disconnected_before_its_set_has_another_guest(struct provider_bench *bench) {
@@ -273,6 +297,7 @@ static void (*const cases[])(struct provider_bench *bench) = {
     a_guest_with_a_pod_is_not_discarded,
     a_forced_deletion_on_a_ready_node_keeps_nothing,
     a_pod_that_a_list_has_missed_is_connected_again,
+    the_owner_is_recorded_before_its_vm_starts,
 };
 
 START_TEST(lost_vms__hold) {

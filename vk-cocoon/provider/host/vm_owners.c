@@ -194,16 +194,25 @@ int vk_owners_store(struct vk_provider *provider, struct cc_err *err) {
     return rc;
 }
 
+CC_YIELDS static void store_or_warn(struct vk_provider *provider) {
+    struct cc_err err = {0};
+
+    if (vk_owners_store(provider, &err) != 0 && err.code != CC_CANCELED)
+        cc_log_warn("owners of the VMs not recorded, it is retried", CC_KV("error", err.msg));
+}
+
+void vk_owners_record(const struct vk_entry *entry) {
+    vk_owners_note(entry);
+    store_or_warn(entry->provider);
+}
+
 void vk_owners_loop(void *argument) {
     struct vk_provider *provider = argument;
 
     while (!cc_fiber_is_canceled()) {
-        struct cc_err err = {0};
-
         refresh(provider);
         cc_event_clear(&provider->owners->store_is_due);
-        if (vk_owners_store(provider, &err) != 0 && err.code != CC_CANCELED)
-            cc_log_warn("owners of the VMs not recorded, it is retried", CC_KV("error", err.msg));
+        store_or_warn(provider);
         CC_DEADLINE_MS(REFRESH_MS);
 
         if (cc_sleep_ms(STORE_PAUSE_MS, NULL) == 0)

@@ -24,6 +24,9 @@ void vk_owners_load(struct vk_provider *provider);
 void vk_owners_free(struct vk_provider *provider);
 /* The entry's pod owns the VM of its name from now on. The journal follows in the background. */
 void vk_owners_note(const struct vk_entry *entry);
+/* The same, and waits for the journal. Call it before a VM starts: nothing disconnects a VM of an unknown set when its
+ * guest has resumed elsewhere. A failed write is logged and retried in the background. */
+CC_YIELDS void vk_owners_record(const struct vk_entry *entry);
 /* Forgets the owner of a name for which the host no longer has a VM or a local snapshot. */
 void vk_owners_forget(struct vk_provider *provider, const char *vm_name);
 /* Returns once the journal has every change so far. */

@@ -634,6 +634,7 @@ int vk_bring_up(struct vk_op *op, struct vk_bring_up *work, struct cc_err *err) 
     struct cc_mono start = cc_now_mono();
 
     work->source_image = work->label = "";
+    vk_owners_record(entry);
     vk_launch_expect(entry);
     int rc = try_once(op, work, err);
 

@@ -193,7 +193,7 @@ def later_namespace(case):
             pass
         with namesake(later) as third:
             expect_refused(third, {"first": ({"image": "app:1"}, EARLIER), "second": ({"image": f"{its_folder}/app:1"}, "was not given")})
-            administrator(third, "Hand images to a new namespace")
+            administrator(third, "hand-over-images.sh")
             expect("adopted UIDs", third.api.get(third.core)["metadata"]["annotations"][ADOPT], uid)
             expect("the image that was handed over", image_of(third, "heir", "app:1"), first)
 

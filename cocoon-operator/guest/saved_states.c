@@ -44,11 +44,13 @@ static enum op_state_age age_of(const struct op_saved_state *state, const struct
         return !names_lost_vm ? OP_STATE_OF_EARLIER_VM : state->is_copy ? OP_STATE_ORIGIN : OP_STATE_OF_LOST_VM;
     if (!op_guest_may_resume_any_state(guest))
         return OP_STATE_FOREIGN;
+    /* A cancelled hibernate restores the same VM, so the recorded snapshot may be newer than other saves of it. */
+    if (names_lost_vm && !state->is_copy)
+        return OP_STATE_OF_LOST_VM;
     if (state->kind == OP_STATE_BASE && cc_text_equal(state->digest, origin.digest))
         return OP_STATE_ORIGIN;
-    bool is_of_lost_vm = *state->vm_id ? names_lost_vm : follows_origin(state, guest, &origin);
-
-    return is_of_lost_vm && !state->is_copy ? OP_STATE_OF_LOST_VM : OP_STATE_FOREIGN;
+    return !*state->vm_id && !state->is_copy && follows_origin(state, guest, &origin) ? OP_STATE_OF_LOST_VM
+                                                                                      : OP_STATE_FOREIGN;
 }
 
 /* Times are compared only between states of the lost VM, so they come from one host's clock. */

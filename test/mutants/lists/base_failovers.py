@@ -25,7 +25,7 @@ MUTANTS = [
         "name": "base-of-any-vm-is-resumed",
         "scenario": "v3-base-of-other-guest",
         "why": "a failover resumes an earlier guest of the same pod",
-        "edits": [(ORDER, "*state->vm_id ? names_lost_vm :", "*state->vm_id ? true :")],
+        "edits": [(ORDER, "if (names_lost_vm && !state->is_copy)", "if (*state->vm_id && !state->is_copy)")],
     },
     {
         "name": "saved-vm-is-not-named",

@@ -56,7 +56,7 @@ def run_block(text, environment):
     """As a shell that goes on from block to block would: variables are handed on."""
     marker = "=== environment"
     done = subprocess.run(["bash", "-e", "-c", text + f"\necho '{marker}'; env -0"], cwd=ROOT, env=environment, capture_output=True,
-                          timeout=300)
+                          timeout=20 * 60)  # a block may build the images
     out, found, rest = done.stdout.decode().partition(marker + "\n")
     if not found:
         return out + done.stderr.decode(), environment, f"exit {done.returncode}: {done.stderr.decode().strip()}"

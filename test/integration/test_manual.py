@@ -166,7 +166,7 @@ def helm_upgrade(case):
         return {f"{image['repository']}@{image['digest']}" for image in images.values()}
 
     def helm(script):
-        [command] = re.findall(r"^helm (.*)", script, re.M)
+        [command] = re.findall(r"^helm (.*?)(?: &&)?$", script, re.M)
         return bash(f'"$HELM" {command.replace("--wait", "--no-hooks")}', cluster.dir, dict(cluster.env, HELM=helm_program()))
 
     def expect_installed(images):

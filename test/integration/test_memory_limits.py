@@ -91,7 +91,7 @@ def a_large_guest_moves(case):
 
 def many_guests_take_checkpoints(case):
     def sources():
-        return {found["spec"]["source"]["name"] for found in case.api.must("GET", case.snapshots)["items"]
+        return {found["status"]["setName"] for found in case.api.must("GET", case.snapshots)["items"]
                 if found.get("status", {}).get("readyToUse")}
     case.add_node(COCOON_SIM_MEMORY_MIB="16")
     names = start_guests(case, 50 // SHRINK)

@@ -1,6 +1,7 @@
 #include "guest/source.h"
 
 #include "base/text.h"
+#include "guest/record.h"
 #include "oci/encryption.h"
 
 bool op_image_conflicts(const char *recorded_image, const char *pod_image) {
@@ -73,11 +74,20 @@ static struct op_choice in_registry(const struct op_source_facts *facts) {
     return is_own(facts->manifest) ? found(OP_SOURCE_RECORDED, facts->manifest) : found(OP_SOURCE_NONE, facts->tag);
 }
 
+/* A copy has no position, and stays in :hibernate for a while after a VM has started from it. A later rollback has a
+ * higher epoch, and a failover's copy of a later state is of the same VM. */
+static bool is_copy_from_before(const struct op_tag *tag, const struct op_offer *offer) {
+    return offer->saved_from && offer->position.epoch.pod > 0 && tag->id.outdated_at.save > 0 &&
+           cc_epoch_compare(op_as_recorded(tag->id).epoch, offer->position.epoch) <= 0 &&
+           !cc_text_equal(tag->saved_from, offer->saved_from);
+}
+
 static bool is_checkpoint_newer(const struct op_source_facts *facts, const struct op_tag *tag) {
     /* The tag was deleted when the VM of that checkpoint ran, and a late write has brought it back. */
     bool is_late_write = facts->offer.is_of_lost_vm && !facts->is_expected && !*facts->recorded.digest &&
                          cc_tag_is_outdated(&tag->id, &facts->recorded);
     return is_late_write || cc_text_equal(tag->id.digest, facts->offer.supersedes) ||
+           is_copy_from_before(tag, &facts->offer) ||
            cc_position_compare(&tag->position, &facts->offer.position) == CC_ORDER_OLDER;
 }
 

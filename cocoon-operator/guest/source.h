@@ -12,6 +12,7 @@ struct op_tag {
     struct cc_memory_id id;
     const char *made_from;   /* the digest of the snapshot that it was converted from */
     const char *copied_from; /* the mark of the offer that it is a copy of */
+    const char *saved_from;  /* the id of the VM that was saved; may be NULL */
     const char *captured_on; /* of a fork: the node that may have the snapshot in its cache */
     const char *drafted_on;  /* of an eviction: the node that may have a draft of it */
     const char *synced_for;  /* the id of the reboot for which its disk is complete (meta/synced.h); may be NULL */
@@ -34,7 +35,8 @@ struct op_offer {
     /* Of a checkpoint: */
     const char *supersedes; /* the digest that the tag had when it was taken */
     struct cc_position position;
-    bool is_of_lost_vm;
+    bool is_of_lost_vm;     /* that VM has started from it, or has saved it */
+    const char *saved_from; /* the id of the lost VM if it has saved it; else NULL */
     const char *unread_for; /* OP_ANNOTATION_UNREAD_FOR of its copy; NULL = its blobs were read */
 };
 

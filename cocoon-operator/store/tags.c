@@ -31,6 +31,7 @@ int op_tag_read(const struct cc_registry *registry, const struct cc_snapshot_own
     cc_memory_id_of_manifest(&annotations, &ret->id);
     ret->made_from = cc_strmap_text(&annotations, CC_ANNOTATION_MADE_FROM);
     ret->copied_from = cc_strmap_text(&annotations, CC_ANNOTATION_COPIED_FROM);
+    ret->saved_from = cc_strmap_text(&annotations, CC_ANNOTATION_SAVED_FROM);
     ret->captured_on = cc_strmap_text(&annotations, CC_ANNOTATION_CAPTURED_ON);
     ret->drafted_on = cc_strmap_text(&annotations, CC_ANNOTATION_DRAFTED_ON);
     ret->synced_for = cc_strmap_text(&annotations, CC_ANNOTATION_SYNCED_FOR);

@@ -39,7 +39,10 @@ static struct op_offer offer_of(struct op_pass *pass, const struct cc_guest_stat
                                 const struct attempt *attempt) {
     const struct op_saved_state *state = attempt->state;
     struct cc_memory_id origin = cc_memory_id_parse(guest->snapshot);
-    struct op_offer offer = {OP_OFFER_CHECKPOINT, op_saved_state_mark(pass, guest, state), .supersedes = "",
+    struct op_offer offer = {OP_OFFER_CHECKPOINT,
+                             op_saved_state_mark(pass, guest, state),
+                             .supersedes = "",
+                             .saved_from = state->age == OP_STATE_OF_LOST_VM ? guest->vm_id : NULL,
                              .position = cc_position_of_manifest(&attempt->stored.manifest->annotations),
                              .is_of_lost_vm = state->age >= OP_STATE_ORIGIN};
 

@@ -15,6 +15,13 @@ static const struct op_tag absent = {.copied_from = ""}, same = {TAG(7, 2, "same
                            converted = {TAG(0, 0, "converted", ""), .made_from = "same"},
                            foreign = {TAG(7, 2, "same", ""), .refusal = "has another owner"};
 
+/* Copies that have replaced the epoch 7.SAVE, and a state that the lost VM saved at 7.2. */
+#define COPY(save, vm) .is_present = true, .id.outdated_at = {7, (save) + 1}, .copied_from = "other", .saved_from = (vm)
+#define SAVED_BY_LOST_VM                                                                                               \
+    .is_expected = true, OFFER(CHECKPOINT), .offer.supersedes = "none", .offer.saved_from = "lost",                    \
+    .offer.position.epoch = {7, 2}
+static const struct op_tag origin = {COPY(2, "earlier")}, rollback = {COPY(3, "earlier")}, failover = {COPY(2, "lost")};
+
 static const struct {
     struct op_source_facts facts;
     enum op_source source;
@@ -68,6 +75,9 @@ static const struct {
     {{RECORD, .tag = &same, OFFER(CHECKPOINT)}, OP_SOURCE_TAG, &same, NULL},
     {{RECORD, .tag = &same, OFFER(CHECKPOINT), .offer.supersedes = "same"}, OP_SOURCE_OFFER, &same, NULL},
     {{RECORD, .tag = &absent, .pin = &pin, OFFER(CHECKPOINT)}, OP_SOURCE_OFFER, &pin, &pin},
+    {{.tag = &origin, SAVED_BY_LOST_VM}, OP_SOURCE_OFFER, &origin, NULL},
+    {{.tag = &rollback, SAVED_BY_LOST_VM}, OP_SOURCE_TAG, &rollback, NULL},
+    {{.tag = &failover, SAVED_BY_LOST_VM}, OP_SOURCE_TAG, &failover, NULL},
     {{.recorded.epoch = {7, 2}, .tag = &older, OFFER(CHECKPOINT), .offer.is_of_lost_vm = true},
      OP_SOURCE_OFFER,
      &older,

@@ -491,6 +491,24 @@ bool op_loss_list_new_vm(struct op_pass *pass, const struct cc_pod *pod) {
     return true;
 }
 
+/* A repeated create that arrives after the first pod's eviction makes a pod that the record does not expect. Its node
+ * finds the eviction's snapshot and resumes it all the same. */
+CC_YIELDS static int record_eviction(struct op_pass *pass, const struct op_owned_pod *owned, struct cc_err *err) {
+    const struct cc_guest_status *guest = op_guests_find(&pass->guests, owned->pod->base.meta.name);
+    const char *vm_name = cc_pod_annotation(owned->pod, CC_KEY_VM_NAME);
+    struct cc_snapshot_owner owner = op_pass_owner(pass);
+    struct op_tag tag;
+
+    if (!op_pass_registry(pass) || owned->kind == OP_POD_SUB_AGENT || judge(pass, owned) != VERDICT_BOOTS_FRESH)
+        return 0;
+    if (op_tag_read(op_pass_registry(pass), &owner, vm_name, CC_TAG_HIBERNATE, &pass->arena, &tag, err) != 0)
+        return cc_err_wrap(err, "read the snapshot of pod %s", guest->pod_name);
+    if (!tag.is_present || !*tag.evicted_pod || !cc_text_equal(tag.evicted_pod, guest->pod_uid))
+        return 0;
+    op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
+    return op_pass_store(pass, err);
+}
+
 /* A cache that lags may show a pod, or an annotation, from before what the status has: the server is asked before
  * anything is reported. */
 CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owned, bool *ret_store,
@@ -501,6 +519,8 @@ CC_YIELDS static int observe_pod(struct op_pass *pass, struct op_owned_pod *owne
         int rc = op_pass_read_pod(pass, owned, &present, err);
         if (rc == 0 && !present && may_be_stale)
             return cc_err_set(err, CC_CONFLICT, "the cache still shows pod %s", owned->pod->base.meta.name);
+        if (rc == 0 && present)
+            rc = record_eviction(pass, owned, err);
         if (rc != 0 || !present)
             return rc;
     }

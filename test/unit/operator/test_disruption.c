@@ -75,6 +75,22 @@ static void eviction_is_recorded_before_it_is_acknowledged(void *arg) {
     op_test_end(&t);
 }
 
+/* The create of the first pod was sent twice, and the second request arrives after that pod's eviction. */
+static void late_create_after_an_eviction_is_no_loss(void *arg) {
+    struct op_test t;
+    (void)arg;
+    begin_running(&t, true, SPEC(""));
+    json_t *late = op_copy(&t, "pods", "demo-0");
+    push_and_go(&t, "demo-0", VM_M);
+    cc_json_set_text(json_object_get(late, "metadata"), "uid", "late");
+    op_put(&t, late);
+    op_restart_sets(&t);
+    op_passes(&t, 3);
+    ck_assert_str_eq(pod_text(&t, "demo-0", "metadata/uid"), "late");
+    ck_assert_int_eq(op_count_events(&t, "GuestStateLost"), 0);
+    op_test_end(&t);
+}
+
 static void eviction_that_no_operator_saw_is_no_loss(void *arg) {
     struct op_test t;
     char *text cc_cleanup(cc_free_p) = NULL;
@@ -818,6 +834,7 @@ static void stale_set_leaves_a_claimed_pod_its_list(void *arg) {
 static void (*const CASES[])(void *) = {
     eviction_is_recorded_before_it_is_acknowledged,
     eviction_that_no_operator_saw_is_no_loss,
+    late_create_after_an_eviction_is_no_loss,
     saved_guest_is_stored_before_its_eviction_is_acknowledged,
     guest_that_resumed_just_before_its_eviction_is_listed,
     loss_during_an_unseen_eviction_is_reported,

@@ -76,15 +76,16 @@ def labels_select_and_reach_no_pod(case):
     labels = {"run": "17", "tier": "trusted"}
     alone = boot(user, name="dev", labels={**labels, "attempt": 1}, storage="20GB", idle="1h")
     claimed = user.claim(name="claimed", labels=labels)
-    forks, unlabelled = claimed.fork(2, name="try", labels={"run": "18", "tier": "trusted"}), alone.fork(name="plain")
+    forks, heir = claimed.fork(2, name="try", labels={"run": "18", "tier": "trusted"}), alone.fork(name="plain")
     copy = create(snapshot=alone.snapshot("base", labels=labels), labels=labels, name="copy", idle="2h", **user.access)
     specs = [case.cocoonset(box.name)["spec"] for box in (alone, copy)]
     expect("storage and idle", [(spec["agent"]["storage"], spec["idle"]["suspendAfter"]) for spec in specs], [("20Gi", "1h"), ("20Gi", "2h")])
     expect("labels and sources", {box.name: (box.summary.labels, box.summary.source) for box in sandboxes(**user.access)}, {
-        "dev": ({**labels, "attempt": "1"}, None), "claimed": (labels, None), "plain": ({}, "dev"), "copy": (labels, "snapshot/base"),
+        "dev": ({**labels, "attempt": "1"}, None), "plain": ({**labels, "attempt": "1"}, "dev"),
+        "claimed": (labels, None), "copy": (labels, "snapshot/base"),
         **{name: ({"run": "18", "tier": "trusted"}, "claimed") for name in ("try-1", "try-2")}})
-    expect("a summary is hashable", len({alone.summary, unlabelled.summary}), 2)
-    for selector, wanted in (({"run": 17}, ["claimed", "copy", "dev"]), ("run=17,!attempt", ["claimed", "copy"]), ("run in (18, 19)", names(forks)),
+    expect("a summary is hashable", len({alone.summary, heir.summary}), 2)
+    for selector, wanted in (({"run": 17}, ["claimed", "copy", "dev", "plain"]), ("run=17,!attempt", ["claimed", "copy"]), ("run in (18, 19)", names(forks)),
                              ({"run": "17", "attempt": 2}, [])):
         expect(f"selected by {selector}", names(sandboxes(labels=selector, **user.access)), wanted)
     expect("a bad selector", raised(ApiError, "", sandboxes, labels="run in", **user.access).status, 400)

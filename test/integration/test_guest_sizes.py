@@ -134,6 +134,7 @@ def limit_range(case):
 
 def sub_agent_of_an_older_guest(case):
     node = case.add_node()
+    case.kubectl("label", "node", node.name, "cocoonstack.io/snapshot-v3=true")  # that operator's forks select it
     with operator_of_0_4(case.cluster):
         case.start(cocoonset(agent=memory("2Gi")))
         take_snapshot(case, "large", "demo")

@@ -72,8 +72,8 @@ static void mark_dead_vms(struct vk_vm_list *list) {
     }
 }
 
-static int vm_list(void *ctx, struct vk_vm_list *ret, struct cc_err *err) {
-    struct vk_cocoon_cli *cli = ctx;
+CC_YIELDS static int list_once(struct vk_cocoon_cli *cli, struct vk_vm_list *ret, bool *ret_is_silent,
+                               struct cc_err *err) {
     struct vk_cli_call call cc_cleanup(vk_cli_call_done);
 
     vk_cli_call_init(&call, "vm list", "");
@@ -83,7 +83,16 @@ static int vm_list(void *ctx, struct vk_vm_list *ret, struct cc_err *err) {
         vk_cli_garbage(cli, &call, err);
     if (rc == 0)
         mark_dead_vms(ret);
+    *ret_is_silent = rc == 0 && call.out.len == 0;
     return rc;
+}
+
+/* No output is an empty list, but may be a fault of the CLI, after which the agent would forget the host's VMs. */
+static int vm_list(void *ctx, struct vk_vm_list *ret, struct cc_err *err) {
+    bool is_silent;
+    int rc = list_once(ctx, ret, &is_silent, err);
+
+    return is_silent ? list_once(ctx, ret, &is_silent, err) : rc;
 }
 
 int vk_cli_vm_inspect(void *ctx, const char *id_or_name, const struct vk_vm **ret, struct cc_err *err) {

@@ -265,7 +265,12 @@ REAL_TEST(cli__changes_of_a_vm) {
     ck_assert_int_eq(runtime.ops->list(runtime.ctx, &list, &err), 0);
     ck_assert_uint_eq(list.count, 0);
     vk_vm_list_done(&list);
-    ck_assert_str_eq(calls(), "vm start A1\nvm rm --force A1\nvm net --nics 0 A1\nvm list -o json\n");
+    ck_assert_str_eq(calls(), "vm start A1\nvm rm --force A1\nvm net --nics 0 A1\nvm list -o json\nvm list -o json\n");
+
+    write_script("[ -e \"$0.asked\" ] && rm \"$0.asked\" && echo '[{\"id\":\"A1\"}]' || touch \"$0.asked\"");
+    ck_assert_int_eq(runtime.ops->list(runtime.ctx, &list, &err), 0);
+    ck_assert_uint_eq(list.count, 1);
+    vk_vm_list_done(&list);
 
     write_script("echo log line; echo 'Error: vm A1: VM not found' >&2; exit 1");
     ck_assert_int_eq(runtime.ops->remove(runtime.ctx, "A1", &err), CC_NOT_FOUND);

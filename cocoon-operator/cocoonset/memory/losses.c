@@ -499,11 +499,13 @@ CC_YIELDS static int record_eviction(struct op_pass *pass, const struct op_owned
     struct cc_snapshot_owner owner = op_pass_owner(pass);
     struct op_tag tag;
 
-    if (!op_pass_registry(pass) || owned->kind == OP_POD_SUB_AGENT || judge(pass, owned) != VERDICT_BOOTS_FRESH)
+    if (!op_pass_registry(pass) || judge(pass, owned) != VERDICT_BOOTS_FRESH)
         return 0;
     if (op_tag_read(op_pass_registry(pass), &owner, vm_name, CC_TAG_HIBERNATE, &pass->arena, &tag, err) != 0)
         return cc_err_wrap(err, "read the snapshot of pod %s", guest->pod_name);
-    if (!tag.is_present || !*tag.evicted_pod || !cc_text_equal(tag.evicted_pod, guest->pod_uid))
+    bool has_other_guest = op_pod_has_vm(owned->pod) && !cc_text_equal(cc_pod_memory(owned->pod).digest, tag.id.digest);
+
+    if (!tag.is_present || !*tag.evicted_pod || !cc_text_equal(tag.evicted_pod, guest->pod_uid) || has_other_guest)
         return 0;
     op_pass_record(pass, vm_name, OP_VM_ON_POD_GONE);
     return op_pass_store(pass, err);

@@ -76,19 +76,30 @@ static void eviction_is_recorded_before_it_is_acknowledged(void *arg) {
 }
 
 /* The create of the first pod was sent twice, and the second request arrives after that pod's eviction. */
-static void late_create_after_an_eviction_is_no_loss(void *arg) {
+static int losses_after_a_late_create(bool has_resumed) {
     struct op_test t;
-    (void)arg;
     begin_running(&t, true, SPEC(""));
     json_t *late = op_copy(&t, "pods", "demo-0");
     push_and_go(&t, "demo-0", VM_M);
+    char *saved cc_cleanup(cc_free_p) = cc_xasprintf("1.1 %s", cc_memory_registry_tag(t.store, VM_M, "hibernate"));
     cc_json_set_text(json_object_get(late, "metadata"), "uid", "late");
+    cc_json_set_text(cc_json_path(late, "metadata", "annotations", NULL), CC_KEY_SNAPSHOT, has_resumed ? saved : "");
     op_put(&t, late);
     op_restart_sets(&t);
     op_passes(&t, 3);
     ck_assert_str_eq(pod_text(&t, "demo-0", "metadata/uid"), "late");
-    ck_assert_int_eq(op_count_events(&t, "GuestStateLost"), 0);
+    ck_assert(has_resumed || op_has_tag(&t, VM_M, "hibernate"));
+    int losses = op_count_events(&t, "GuestStateLost");
     op_test_end(&t);
+    return losses;
+}
+
+static void late_pod_that_resumes_is_no_loss(void *arg CC_UNUSED) {
+    ck_assert_int_eq(losses_after_a_late_create(true), 0);
+}
+
+static void late_pod_that_boots_is_a_loss(void *arg CC_UNUSED) {
+    ck_assert_int_eq(losses_after_a_late_create(false), 1);
 }
 
 static void eviction_that_no_operator_saw_is_no_loss(void *arg) {
@@ -834,7 +845,8 @@ static void stale_set_leaves_a_claimed_pod_its_list(void *arg) {
 static void (*const CASES[])(void *) = {
     eviction_is_recorded_before_it_is_acknowledged,
     eviction_that_no_operator_saw_is_no_loss,
-    late_create_after_an_eviction_is_no_loss,
+    late_pod_that_resumes_is_no_loss,
+    late_pod_that_boots_is_a_loss,
     saved_guest_is_stored_before_its_eviction_is_acknowledged,
     guest_that_resumed_just_before_its_eviction_is_listed,
     loss_during_an_unseen_eviction_is_reported,

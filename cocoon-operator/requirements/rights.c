@@ -10,6 +10,7 @@
 #define GROUP "cocoonset.cocoonstack.io"
 #define REVIEWS_IN_FLIGHT 8
 #define NAMED_MAX 4
+#define TRIES 3 /* of each review: they are over a hundred, and the caller would repeat them all */
 
 /* A rule of the chart's roles. The lists are separated by spaces. */
 struct rule {
@@ -33,8 +34,11 @@ CC_YIELDS static int ask(void *arg, struct cc_err *err) {
         json_pack("{s:s, s:s, s:{s:O}}", "apiVersion", reviews.api_version, "kind", reviews.kind, "spec",
                   "resourceAttributes", review->attributes);
     json_t *response cc_cleanup(cc_json_decref_p) = NULL;
-    int rc = cc_kube_create(review->kube, &(struct cc_kube_ref){.resource = &reviews}, request, &response, err);
+    int rc, tries = 0;
 
+    do
+        rc = cc_kube_create(review->kube, &(struct cc_kube_ref){.resource = &reviews}, request, &response, err);
+    while (rc != 0 && ++tries < TRIES && !cc_fiber_is_canceled());
     review->is_allowed = cc_json_bool(cc_json_member(response, "status"), "allowed");
     return rc;
 }

@@ -246,8 +246,14 @@ static void answer_lease(struct scene *scene, const struct cc_http_server_reques
     cc_buf_puts(&response->body, scene->lease);
 }
 
+/* One in fifty fails, so no round of all the reviews is without a failure. */
 static void answer_review(const struct scene *scene, const struct cc_http_server_request *request,
                           struct cc_http_server_response *response) {
+    static unsigned count;
+
+    response->status = 500;
+    if (++count % 50 == 0)
+        return;
     json_t *review = json_loadb(request->body, request->body_bytes, 0, NULL);
     const char *resource = cc_json_text(cc_json_path(review, "spec", "resourceAttributes", NULL), "resource");
 

@@ -251,8 +251,8 @@ SUITES = [
     integration("snapshots", RELEASE, Timed(80), f"{TRANSFERS} {OP}hibernation/ {VK}provider/ops/"),
     integration("upgrade-check", RELEASE, Timed(40), f"{LIB}upgrade/ {CHART}templates/crd-upgrade {OP}apply_crds {PLUGIN}doctor/upgrade"),
     integration("tunnel", RELEASE, 190, f"{HOST_SETUP}network/ {VK}firewall/", needs="firewall"),
-    integration("bad-input", CAMPAIGN, 400, f"{VK}runtime/ {VK}pods/ {LIB}oci/client/", "$*", slots=ALL_SLOTS,
-                samples=release(100, "vm_list _lie _skip lease_file_torn api_server registry_stopped bad_")),
+    integration("bad-input", CAMPAIGN, 400, f"{VK}runtime/ {VK}pods/ {LIB}oci/client/", "${*:-${WORDS:-}}", slots=ALL_SLOTS,
+                samples=release(100, variables='WORDS="vm_list _lie _skip lease_file_torn api_server registry_stopped bad_"')),
     integration("bad-sets", RELEASE, 120, f"{LIB}api/ {LIB}oci/client/", "$*"),
     integration("claim-kills", RELEASE, 120, POOLS),
     Suite("client-names", f'{WITH_CLIENT} test/integration/client_names.py "$@"', RELEASE, 120, CLIENT, (*VMS, CLIENTS), "namespaces"),
@@ -292,7 +292,7 @@ SUITES = [
     integration("python-env", RELEASE, 30, "hack/python-env hack/python", prepare=(PACKAGES,), needs=""),
     integration("registries", RELEASE, 240, f"{LIB}oci/"),
     integration("registry-jobs", CAMPAIGN, 600, f"{LIB}oci/client/ {LIB}oci/registry/split_blob {VK}images/store {PLUGIN}doctor/growth",
-                samples=release(100, "ecr small-uploads")),
+                "${*:-${IMITATIONS:-}}", samples=release(100, variables='IMITATIONS="ecr small-uploads"')),
     integration("registry-limits", RELEASE, 240, TRANSFERS),
 
     # --- simulated hosts, at large sizes or with earlier releases

@@ -40,7 +40,7 @@ class Planned(Exception):
 
 @contextlib.contextmanager
 def without_cluster(seconds):
-    with mock.patch("cocoon_sandbox._build.job._find", side_effect=Planned), contextlib.ExitStack() as stack:
+    with mock.patch("cocoon_sandbox._api.Api.call", side_effect=Planned), contextlib.ExitStack() as stack:
         if seconds != BUDGET_SECONDS:
             stack.enter_context(mock.patch("cocoon_sandbox._build.budget.SECONDS", seconds))
         yield {"api_client": kubernetes.client.ApiClient(), "on_log": len}

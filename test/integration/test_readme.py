@@ -290,7 +290,7 @@ def pictures_of_values():
     for document in [ROOT / "README.md", *(ROOT / "docs").rglob("*.md")]:
         for name in re.findall(rf"`((?:{'|'.join(top)})\.[a-zA-Z.]+)`", document.read_text()):
             leaf = name.rsplit(".", 1)[1]
-            if not re.search(rf"^ +{leaf}:|[{{ ]{leaf}:", values, re.M):
+            if leaf != "yaml" and not re.search(rf"^ +{leaf}:|[{{ ]{leaf}:", values, re.M):
                 problems.append(f"{document.relative_to(ROOT)}: {name}")
     check("values of the chart", problems)
 

@@ -82,6 +82,7 @@ static bool is_copy_from_before(const struct op_tag *tag, const struct op_offer 
            !cc_text_equal(tag->saved_from, offer->saved_from);
 }
 
+/* The two may come from different hosts, so the times of their saves are not compared. */
 static bool is_checkpoint_newer(const struct op_source_facts *facts, const struct op_tag *tag) {
     /* The tag was deleted when the VM of that checkpoint ran, and a late write has brought it back. */
     bool is_late_write = facts->offer.is_of_lost_vm && !facts->is_expected && !*facts->recorded.digest &&
